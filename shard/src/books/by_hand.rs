@@ -80,8 +80,10 @@ impl Session<'_> {
         if let Some(name) = terms {
             let all: Vec<&str> = self.around.terms.iter().map(|own| own.name.as_str()).collect();
             if !all.contains(&name) {
-                let detail =
-                    format!("the catalogue has no collection policy '{name:.64}'; its `terms` are: {}", all.join(", "));
+                let detail = format!(
+                    "the catalogue has no collection policy '{name:.64}'; use one of the policies under `terms`: {}",
+                    all.join(", ")
+                );
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
             self.payer.terms = Some(name.into());
@@ -97,7 +99,7 @@ impl Session<'_> {
             }
             None => {
                 return Err(invalid(format!(
-                    "no dunning level follows {} for the payer's current open items",
+                    "the payer's open items do not lead to any dunning level after {}",
                     self.payer.step()
                 )));
             }
@@ -120,8 +122,8 @@ impl Session<'_> {
         let same = self.payer.instruments.iter().find(|own| own.means == *means);
         if let Some(Instrument { name: known, state: InstrumentState::Dead, .. }) = same {
             let detail = format!(
-                "'{name}' is the same as payment method '{known}', which is unusable (`dead`); add a different payment \
-                 method, or remove '{known}' first"
+                "payment method '{name}' has the same details as '{known}', which is unusable (`dead`); add a \
+                 different payment method, or remove '{known}' first"
             );
             return Err(Refusal::new(Reason::InUse, detail));
         }
@@ -213,8 +215,8 @@ impl Session<'_> {
         let items: Vec<Item> = items.filter(|item| under_way.binary_search(&item.key).is_err()).cloned().collect();
         if items.is_empty() {
             return Err(invalid(format!(
-                "there is nothing to collect: the items are not open or already have a pending payment; see 'payers \
-                 show' for '{payer}'"
+                "there is nothing to collect from payer '{payer}': the ledger items are not open or already have a \
+                 pending payment; check them with 'payers show'"
             )));
         }
         if let Some(item) = items.iter().find(|item| item.is_contested) {
@@ -372,8 +374,8 @@ impl Session<'_> {
         if rest < Money::ZERO || rest > most {
             let (gone, most) = (gone.in_currency(currency), most.in_currency(currency));
             let detail = format!(
-                "{gone} was already refunded under reference '{reference}' before the cluster was restored; at most \
-                 {most} more can be refunded"
+                "{gone} was already refunded under reference '{reference}' before the cluster was restored from a \
+                 backup; at most {most} more can be refunded"
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }

@@ -54,21 +54,24 @@ impl Task<'_> {
             )
         };
         match self {
-            Task::Provider(own) => of_payment("provider", own, "has not been sent; check the setting payment_provider"),
+            Task::Provider(own) => {
+                of_payment("provider", own, "has not been sent; check the setting `payment_provider`")
+            }
             Task::UnclearPayment(own) if own.is_unshown() => {
-                let what = "is not on any bank statement; match it with 'bank place --payment', after --undo if the \
-                            bank entry was also booked";
+                let what = "is not on any bank statement; match its bank entry with 'bank place --payment'. If that \
+                            entry was already booked separately, run 'bank place --undo' first";
                 of_payment("unclear_payment", own, what)
             }
             Task::UnclearPayment(own) if own.route == Route::Bank => of_payment(
                 "unclear_payment",
                 own,
-                "is not on any bank statement; import the statement, or use 'payments report'",
+                "is not on any bank statement; import the statement, or record the outcome with 'payments report'",
             ),
             Task::UnclearPayment(own) => of_payment(
                 "unclear_payment",
                 own,
-                "has no result from the provider; ask the provider, then use 'payments report'",
+                "has no result from the provider; ask the provider for the outcome, then record it with 'payments \
+                 report'",
             ),
             Task::UnshownReturn(own) => {
                 let what = "was reported as returned, but no bank statement shows the return; import the statement, or \
@@ -77,30 +80,35 @@ impl Task<'_> {
             }
             Task::Dispute(own) => of_payment("dispute", own, "is disputed; send your evidence to the payment provider"),
             Task::LostItem(own, item) => {
-                let what =
-                    format!("paid {}, which was lost in a restore; issue or import that item again", item.name(payer));
+                let what = format!(
+                    "paid {}, which was lost in a restore from backup; issue or import that item again",
+                    item.name(payer)
+                );
                 of_payment("reconcile", own, &what)
             }
             Task::LostPurchase(own, day) => {
                 let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
                 let next = format!(
-                    "if the change had been made, repeat only that change before {day}, when the payment becomes \
-                     unapplied cash"
+                    "if the change had taken effect, make only that change again before {day}. On that day the payment \
+                     becomes unapplied cash"
                 );
                 of_payment(
                     "reconcile",
                     own,
-                    &format!("paid for a change to {name}, which was lost in a restore; {next}"),
+                    &format!("paid for a change to {name}, and the change was lost in a restore from backup; {next}"),
                 )
             }
             Task::LostCredit(item) => {
-                let next = "enter that payment or credit note again, or use 'payers uphold' if you already have and it \
-                            was applied to another bill";
+                let next = "enter that payment or credit note again. If you already did and it was applied to another \
+                            bill, run 'payers uphold' to confirm that this amount is owed";
                 let amount = item.rest.in_currency(item.currency);
                 (
                     "reconcile",
                     item.key.name(payer),
-                    format!("{amount} was refunded from a payment or credit note that was lost in a restore; {next}"),
+                    format!(
+                        "{amount} was refunded from a payment or credit note that was lost in a restore from backup; \
+                         {next}"
+                    ),
                 )
             }
             Task::Contested(item) => {
@@ -109,33 +117,45 @@ impl Task<'_> {
                 } else {
                     ""
                 };
-                let detail = format!("the payer disputes this item; use 'payers uphold' or 'payers write-off'{refund}");
+                let detail = format!(
+                    "the payer disputes this item; confirm that it is owed with 'payers uphold', or write it off with \
+                     'payers write-off'{refund}"
+                );
                 ("contested", item.name(payer), detail)
             }
             Task::Uncollected(item) => {
-                let detail = "collection failed and no useful retry remains; use 'payments pay' or 'payers write-off'";
+                let detail = "collection failed, and no automatic retry is left that could succeed; collect the item \
+                              with 'payments pay', or write it off with 'payers write-off'";
                 ("uncollected", item.name(payer), detail.to_owned())
             }
             Task::Step(step, false) => (
                 "step",
                 (*step).to_owned(),
-                format!("a manual dunning level is due; apply it with 'payers set --step {step}'"),
+                format!(
+                    "the payer is due for a dunning level that must be applied manually; apply it with 'payers set \
+                     --step {step}'"
+                ),
             ),
             Task::Step(step, true) => (
                 "step",
                 (*step).to_owned(),
-                "the payer has reached the last dunning level; use 'payers write-off' or put the payer on hold"
+                "the payer has reached the last dunning level; write off the debt with 'payers write-off', or put the \
+                 payer on hold"
                     .to_owned(),
             ),
             Task::Terms("") => (
                 "terms",
                 String::new(),
-                "a bill is due, but the catalogue has no collection policy; add `terms`".to_owned(),
+                "a bill is due, but the catalogue has no collection policy; add a policy under `terms` in the \
+                 catalogue"
+                    .to_owned(),
             ),
             Task::Terms(name) => (
                 "terms",
                 (*name).to_owned(),
-                "the payer's collection policy is missing from the catalogue; use 'payers set --terms'".to_owned(),
+                "the payer's collection policy is missing from the catalogue; choose another policy with 'payers set \
+                 --terms'"
+                    .to_owned(),
             ),
             Task::Payback => {
                 let detail = "unapplied cash could not be refunded; check the payer's bank account and disputes, then \

@@ -22,7 +22,7 @@ impl Compiler<'_> {
         for (index, own) in document.pro_forma.iter().enumerate() {
             let (whom, path) = (format!("group {}", own.group), DocumentPath::top().key("pro_forma").index(index));
             if !hierarchy.groups().contains(&own.group) {
-                let help = "add the group to 'groups' in the hierarchy, and set 'group' on its member accounts";
+                let help = "add the group to `groups` in the hierarchy, and set `group` on its member accounts";
                 let help =
                     self.spelling.help(own.group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
                 let message = format!("hierarchy '{}' has no billing group '{}'", hierarchy.root, own.group);
@@ -57,8 +57,8 @@ impl Compiler<'_> {
                 "subscription {} refers to billing group '{group}', which does not exist in hierarchy '{}'",
                 own.id, hierarchy.root
             );
-            let help = "add the group to 'groups' in the hierarchy; until then the fee is charged to the payer's \
-                        account without a group";
+            let help = "add the group to `groups` in the hierarchy; until you do, the fee is charged to the payer's \
+                        own account";
             let help = self.spelling.help(group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
             self.problems.warning(&path.key("group"), message, help);
         }

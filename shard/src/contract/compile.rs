@@ -107,7 +107,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &top.key("starts"),
                 message,
-                "set 'starts' to the same cycle as 'effective', or to an earlier cycle",
+                "set `starts` to the same cycle as `effective`, or to an earlier cycle",
             );
         }
         if let Some(stages) = &document.stages {
@@ -172,7 +172,7 @@ impl Compiler<'_> {
             if order[..index].contains(key) {
                 self.problems.error(
                     &path.index(index),
-                    "credit_order lists the same sort key twice",
+                    "`credit_order` lists the same sort key twice",
                     "remove the duplicate",
                 );
                 // There are only four.
@@ -186,8 +186,8 @@ impl Compiler<'_> {
         if let Some(until) = until.filter(|until| *until <= from) {
             self.problems.error(
                 path,
-                format!("{what} covers no billing cycle, because its end ({until}) is not after its start ({from})"),
-                "set 'until' to the cycle after the last one to cover",
+                format!("{what} covers no billing cycle, because `until` ({until}) is not after `effective` ({from})"),
+                "set `until` to a later cycle; the `until` cycle itself is not covered",
             );
         }
     }
@@ -273,10 +273,10 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("until"),
                 format!(
-                    "clause {id} exceeds the limit of {YEARS_MAX} contract years: 'until' is {until}, but can be {end} \
-                     at the latest"
+                    "clause {id} exceeds the limit of {YEARS_MAX} contract years: `until` is {until}, but must be \
+                     {end} or earlier"
                 ),
-                "end the clause earlier; a later contract version can start a new series of contract years",
+                "end the clause earlier; to continue its terms after that, add a clause in a later contract version",
             );
         }
         Some(until.map_or(end, |until| until.min(end)))
@@ -295,15 +295,14 @@ impl Compiler<'_> {
         if let Some(starts) = starts {
             let path = path.key("starts");
             if period == LadderPeriod::Cycle {
-                let message =
-                    format!("clause {id} sets 'starts' for contract years, but its period is the billing cycle");
-                self.problems.error(&path, message, "set period: contract_year, or remove 'starts'");
+                let message = format!("clause {id} sets `starts`, which applies only with `period: contract_year`");
+                self.problems.error(&path, message, "set `period: contract_year`, or remove `starts`");
             } else if starts > effective {
                 let message = format!(
                     "the first contract year of clause {id} starts in {starts}, after the clause takes effect in \
                      {effective}"
                 );
-                self.problems.error(&path, message, "set 'starts' to the clause's first cycle, or to an earlier cycle");
+                self.problems.error(&path, message, "set `starts` to the clause's first cycle, or to an earlier cycle");
             }
         }
         (period == LadderPeriod::ContractYear).then(|| Yearly { starts: starts.unwrap_or(effective), of })
@@ -319,8 +318,8 @@ impl Compiler<'_> {
             let (id, stage) = (&clause.id, stage.name());
             self.problems.error(
                 path,
-                format!("clause {id} requires stage {stage}, which is missing from the {whose}'s stages"),
-                "add the stage to 'stages' in the contract, or remove the clause",
+                format!("clause {id} requires stage `{stage}`, which is missing from the {whose}'s `stages` list"),
+                "add the stage to `stages` in the contract, or remove the clause",
             );
         }
     }

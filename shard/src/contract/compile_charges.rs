@@ -53,9 +53,15 @@ impl Compiler<'_> {
 
     pub(super) fn credit(&mut self, id: &str, own: &CreditDocument, path: &DocumentPath) -> Mechanism {
         if !own.sharing && own.account.is_none() {
-            let message =
-                format!("no account can use the credit in clause {id}, because it has sharing: false and no owner");
-            self.problems.error(&path.key("sharing"), message, "set 'account' to the owner, or remove 'sharing'");
+            let message = format!(
+                "no account can use the credit in clause {id}, because `sharing: false` limits the credit to its owner \
+                 and no owner is set"
+            );
+            self.problems.error(
+                &path.key("sharing"),
+                message,
+                "set `account` to the account that owns the credit, or remove `sharing`",
+            );
         }
         Mechanism::Credit(Credit {
             stage: match own.stage {
@@ -85,7 +91,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("starts"),
                 message,
-                "set 'starts' to the clause's first cycle, or to an earlier cycle",
+                "set `starts` to the clause's first cycle, or to an earlier cycle",
             );
         }
 
@@ -145,7 +151,8 @@ impl Compiler<'_> {
                 (Measure::Quantity, AnnualMeasure::Units, units(text, "quantity", &path, &mut self.problems).0)
             }
             (amount, _) => {
-                let what = if amount.is_some() { "both amount and quantity" } else { "neither amount nor quantity" };
+                let what =
+                    if amount.is_some() { "both `amount` and `quantity`" } else { "neither `amount` nor `quantity`" };
                 self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 (Measure::Spend, AnnualMeasure::Spend, 0)
             }
@@ -157,17 +164,17 @@ impl Compiler<'_> {
             number(&own.overage_factor, "overage_factor", OVERAGE_FACTOR_MAX, &factor_place, &mut self.problems);
         if factor < Rate::ONE && !self.problems.has_errors() {
             let message = format!(
-                "clause {id} would make overage cheaper than committed usage: overage_factor {factor} is below 1"
+                "clause {id} would make overage cheaper than committed usage: `overage_factor` {factor} is below 1"
             );
-            let help = "use a value from 1 to 10; to discount usage above a threshold, use mechanism: volume";
+            let help = "use a value from 1 to 10; to discount usage above a threshold, use `mechanism: volume`";
             self.problems.error(&factor_place, message, help);
         }
         if factor == Rate::ONE && !own.true_up {
             let message = format!(
-                "clause {id} has no effect, because it charges neither extra for overage nor a true-up for unused \
-                 commitment"
+                "clause {id} has no effect, because it charges nothing extra for usage above the commitment and \
+                 nothing for unused commitment"
             );
-            self.problems.error(path, message, "set overage_factor above 1, set true_up: true, or both");
+            self.problems.error(path, message, "set `overage_factor` above 1, set `true_up: true`, or both");
         }
 
         let yearly = self.yearly(id, own.period, own.starts, of, effective, path);
@@ -187,11 +194,11 @@ impl Compiler<'_> {
         let id = &own.id;
         if own.true_up && own.period == LadderPeriod::ContractYear {
             let message = format!(
-                "clause {id} cannot combine true_up with period: contract_year, because a true-up is charged per \
-                 billing cycle"
+                "clause {id} cannot combine `true_up` with `period: contract_year`, because `true_up` charges for \
+                 unused commitment in each billing cycle"
             );
-            let help =
-                "remove true_up or 'period'; to charge the shortfall of a contract year, use mechanism: commitment";
+            let help = "remove `true_up` or `period`; to charge the shortfall of a contract year, use `mechanism: \
+                        commitment`";
             self.problems.error(&path.key("true_up"), message, help);
         }
         let is_by_unit = own.true_up && measure == Measure::Quantity;
@@ -200,35 +207,44 @@ impl Compiler<'_> {
             Some(text) if is_by_unit => rate(text, &rate_place, &mut self.problems),
             Some(_) => {
                 let message = format!(
-                    "clause {id} sets true_up_rate, which applies only to a quantity commitment with a true-up"
+                    "clause {id} sets `true_up_rate`, which applies only together with `quantity` and `true_up: true`"
                 );
-                self.problems.error(&rate_place, message, "set 'quantity' and true_up: true, or remove true_up_rate");
+                self.problems.error(
+                    &rate_place,
+                    message,
+                    "set `quantity` and `true_up: true`, or remove `true_up_rate`",
+                );
                 Rate::ZERO
             }
             None if is_by_unit => {
-                let message =
-                    format!("clause {id} charges a true-up for unused committed units, but has no rate for them");
-                self.problems.error(&rate_place, message, "set true_up_rate to the price of each unused unit");
+                let message = format!(
+                    "clause {id} charges for unused committed units (`true_up: true`), but has no rate for those units"
+                );
+                self.problems.error(&rate_place, message, "set `true_up_rate` to the price of each unused unit");
                 Rate::ZERO
             }
             None => Rate::ONE,
         };
         if Money::of(Quantity(committed), rate).is_none_or(|most| most > AMOUNT_MAX) {
             let message = format!(
-                "the true-up of clause {id} is too large: {} units at {rate} each exceed the limit of {AMOUNT_MAX}",
+                "the true-up of clause {id} is too large: {} units at a price of {rate} each would cost more than the \
+                 limit of {AMOUNT_MAX}",
                 Quantity(committed)
             );
             self.problems.error(
                 &rate_place,
                 message,
-                "lower the quantity or the unit price; the limit keeps bill arithmetic exact",
+                "lower `quantity` or `true_up_rate`; larger amounts cannot be computed exactly",
             );
         }
         if own.payer.is_some() && !own.true_up {
-            let help = "add true_up: true, or remove 'payer'; overage is charged on each payer's own bill";
+            let help = "add `true_up: true`, or remove `payer`; overage is charged on each payer's own bill";
             self.problems.error(
                 &path.key("payer"),
-                format!("clause {id} sets 'payer', but has no true-up to charge to that payer"),
+                format!(
+                    "clause {id} sets `payer`, but has no true-up (a charge for unused commitment) to bill to that \
+                     payer"
+                ),
                 help,
             );
         }
@@ -247,10 +263,11 @@ impl Compiler<'_> {
         }
         let share = if share == Rate::ONE { Rate::ZERO } else { share };
         if own.payer.is_some() && !own.purchase {
-            let help = "add purchase: true, or remove 'payer'; the balance covers charges on every payer's bill";
+            let help = "add `purchase: true` to bill the prepaid amount to this payer, or remove `payer`; all payers \
+                        share the prepaid balance either way";
             self.problems.error(
                 &path.key("payer"),
-                "the prepayment sets 'payer', but has no purchase to bill to that payer",
+                "the prepayment sets `payer`, which applies only with `purchase: true`",
                 help,
             );
         }
@@ -272,11 +289,11 @@ impl Compiler<'_> {
         let tiers = match (&own.percent, tiered) {
             (Some(text), false) => {
                 if own.model.is_some() {
-                    let message = format!("clause {id} has a single percentage, but 'model' applies only to tiers");
+                    let message = format!("clause {id} has a single percentage, but `model` applies only to tiers");
                     self.problems.error(
                         &path.key("model"),
                         message,
-                        "remove 'model', or replace 'percent' with 'tiers'",
+                        "remove `model`, or replace `percent` with `tiers`",
                     );
                 }
                 Steps::one(self.share(text, &path.key("percent")))
@@ -286,7 +303,8 @@ impl Compiler<'_> {
                 Steps { model: own.model.unwrap_or(TierModel::Graduated), bound: TierBound::Upper, steps }
             }
             (percent, _) => {
-                let what = if percent.is_some() { "both percent and tiers" } else { "neither percent nor tiers" };
+                let what =
+                    if percent.is_some() { "both `percent` and `tiers`" } else { "neither `percent` nor `tiers`" };
                 self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Steps::one(Rate::ZERO)
             }
@@ -294,16 +312,18 @@ impl Compiler<'_> {
 
         // The remaining fields must not contradict each other.
         if own.per == FeePer::Account && own.account.is_some() {
-            let message =
-                format!("clause {id} cannot be charged both to each account (per: account) and to one named account");
-            self.problems.error(&path.key("account"), message, "remove either 'account' or per: account");
+            let message = format!(
+                "clause {id} sets both `per: account`, which charges every account, and `account`, which charges only \
+                 one"
+            );
+            self.problems.error(&path.key("account"), message, "remove either `account` or `per: account`");
         }
         let minimum = own.minimum.as_ref().map_or(Money::ZERO, |text| self.amount(text, "minimum", path));
         let service = self.service(id, own.service.as_deref(), path);
         let prorating = self.prorating(id, own.prorate, (own.from, own.to), span, path);
         if own.prorate != Prorate::None && own.minimum.is_none() {
-            let message = format!("clause {id} sets 'prorate', but has no minimum to prorate");
-            self.problems.error(&path.key("prorate"), message, "set 'minimum', or remove 'prorate'");
+            let message = format!("clause {id} sets `prorate`, but has no minimum to prorate");
+            self.problems.error(&path.key("prorate"), message, "set `minimum`, or remove `prorate`");
         }
 
         let (base, per, account) = (own.base, own.per, own.account.clone());
@@ -315,13 +335,14 @@ impl Compiler<'_> {
         let quantity = units(&own.quantity, "quantity", &path.key("quantity"), &mut self.problems);
         if Money::of(quantity, Rate(amount.0 * 1_000_000)).is_none_or(|total| total > AMOUNT_MAX) {
             let message = format!(
-                "the fee in clause {} is too large: {quantity} units at {amount} each exceed the limit of {AMOUNT_MAX}",
+                "the fee in clause {} is too large: {quantity} units at a price of {amount} each would cost more than \
+                 the limit of {AMOUNT_MAX}",
                 own.id
             );
             self.problems.error(
                 &path.key("quantity"),
                 message,
-                "lower the quantity or the unit price; the limit keeps bill arithmetic exact",
+                "lower `quantity` or `amount`; larger fees cannot be computed exactly",
             );
         }
         let service = self.service(&own.id, own.service.as_deref(), path);
@@ -335,16 +356,18 @@ impl Compiler<'_> {
                 let size = text.strip_prefix('-').unwrap_or(text);
                 let size = number(size, "amount", AMOUNT_MAX, &path, &mut self.problems);
                 if own.itemised {
-                    let message = format!("clause {id} is a flat amount, but only a percentage can be itemised");
-                    self.problems.error(&path, message, "remove 'itemised', or replace 'amount' with 'percent'");
+                    let message =
+                        format!("clause {id} charges a flat `amount`, but `itemised` applies only with `percent`");
+                    self.problems.error(&path, message, "remove `itemised`, or replace `amount` with `percent`");
                 }
                 if own.scope != Default::default() || !own.exclude.is_empty() {
-                    let message =
-                        format!("clause {id} is a flat amount, but only a percentage can have a scope or exclusions");
+                    let message = format!(
+                        "clause {id} charges a flat `amount`, but `scope` and `exclude` apply only with `percent`"
+                    );
                     self.problems.error(
                         &path,
                         message,
-                        "remove 'scope' and 'exclude', or replace 'amount' with 'percent'",
+                        "remove `scope` and `exclude`, or replace `amount` with `percent`",
                     );
                 }
                 Custom::Flat(if text.starts_with('-') { -size } else { size })
@@ -353,7 +376,8 @@ impl Compiler<'_> {
                 Custom::Share { share: self.signed_share(text, &path.key("percent")), itemised: own.itemised }
             }
             (amount, _) => {
-                let what = if amount.is_some() { "both amount and percent" } else { "neither amount nor percent" };
+                let what =
+                    if amount.is_some() { "both `amount` and `percent`" } else { "neither `amount` nor `percent`" };
                 self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Custom::Flat(Money::ZERO)
             }
@@ -401,16 +425,16 @@ impl Compiler<'_> {
         let begin = from.unwrap_or(Span::ALWAYS.from);
         if prorate == Prorate::None {
             if from.is_some() || to.is_some() {
-                let message = format!("clause {id} sets 'from' or 'to', which apply only to a prorated clause");
-                let help = "set 'prorate' to days or time, or use 'effective' and 'until' to select whole cycles";
+                let message = format!("clause {id} sets `from` or `to`, which apply only to a prorated clause");
+                let help = "set `prorate` to `days` or `time`, or use `effective` and `until` to select whole cycles";
                 self.problems.error(&path.key("prorate"), message, help);
             }
             return Prorating { prorate, span: Span::ALWAYS };
         }
         if from.is_none() && to.is_none() {
             let message =
-                format!("clause {id} sets 'prorate' without 'from' or 'to', so there is no partial cycle to prorate");
-            self.problems.error(&path.key("prorate"), message, "set 'from' or 'to', or remove 'prorate'");
+                format!("clause {id} sets `prorate` without `from` or `to`, so there is no partial cycle to prorate");
+            self.problems.error(&path.key("prorate"), message, "set `from` or `to`, or remove `prorate`");
         }
         let calendar = self.hierarchy.map(|own| own.calendar.clone()).unwrap_or_default();
         let is_known = self.hierarchy.is_some() || !self.work.trusts();
@@ -419,7 +443,7 @@ impl Compiler<'_> {
         if let Some(last) = last.filter(|last| *last <= first) {
             let message =
                 format!("clause {id} would never apply, because its end ({last}) is not after its start ({first})");
-            let help = "set 'from' (inclusive) before 'to' (exclusive), both within the clause's cycles";
+            let help = "set `from` earlier than `to`, and keep both dates between the clause's `effective` and `until`";
             self.problems.error(path, message, help);
         }
         Prorating { prorate, span: Span { from: begin, to } }

@@ -28,7 +28,7 @@ impl Compiler<'_> {
                 "clause {id} converts from {}, but catalogue {} is in {}",
                 own.from, catalogue.name, catalogue.currency
             );
-            self.problems.error(&path.key("from"), message, format!("set from: {}", catalogue.currency));
+            self.problems.error(&path.key("from"), message, format!("set `from: {}`", catalogue.currency));
         }
         if own.from == own.to {
             let message = format!("clause {id} converts {} to itself", own.from);
@@ -53,13 +53,16 @@ impl Compiler<'_> {
             let value = rate(&row.rate, &path.key("rate"), &mut self.problems);
             if value.is_zero() || value > EXCHANGE_MAX {
                 let message = format!("clause {id} has an invalid exchange rate of {}", row.rate);
-                let help =
-                    format!("give the value of one {} in {}, above zero and at most {EXCHANGE_MAX}", own.from, own.to);
+                let help = format!(
+                    "set `rate` to the value of one {} in {}; the rate must be above zero and at most {EXCHANGE_MAX}",
+                    own.from, own.to
+                );
                 self.problems.error(&path.key("rate"), message, help);
             }
             if rates.last().is_some_and(|last| last.since >= row.effective) {
                 let message = format!(
-                    "the exchange rate dated {} is not later than the previous rate in the list",
+                    "the exchange rate dated {} is out of order: its date must be later than the date of the previous \
+                     rate",
                     row.effective
                 );
                 self.problems.error(
@@ -78,11 +81,11 @@ impl Compiler<'_> {
             self.problems.error(
                 &rates_place.index(0).key("effective"),
                 format!(
-                    "clause {id} has no exchange rate from {} to {} for cycle {first}, because its earliest rate \
-                     starts at {}",
+                    "clause {id} has no exchange rate from {} to {} for cycle {first}, because its earliest rate does \
+                     not take effect until {}",
                     own.from, own.to, row.effective
                 ),
-                format!("add a rate that starts before the end of {first}, or start the clause later"),
+                format!("add a rate that takes effect before cycle {first} ends, or start the clause later"),
             );
         }
 
@@ -92,7 +95,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("decimals"),
                 message,
-                "use a value in that range, or remove 'decimals' to round to the currency's minor unit",
+                "use a value in that range, or remove `decimals` to round to the currency's minor unit",
             );
         }
 

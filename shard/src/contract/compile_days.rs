@@ -20,12 +20,12 @@ impl Compiler<'_> {
                 day.date(),
                 span.end().date()
             );
-            self.problems.error(&path, message, "set 'until' to the day after the last one to cover");
+            self.problems.error(&path, message, "set `until` to a later day; the `until` day itself is not covered");
         }
 
         let help = match &clause.mechanism {
             Mechanism::Minimum(_) | Mechanism::Maximum(_) => {
-                "use a cycle such as 2026-09; to cover part of a cycle, set 'prorate' with 'from' or 'to'"
+                "use a cycle such as 2026-09; to cover part of a cycle, set `prorate` with `from` or `to`"
             }
             Mechanism::Fee(_) => {
                 "use a cycle such as 2026-09; to charge for part of a cycle, subscribe to a catalogue fee"
@@ -35,7 +35,7 @@ impl Compiler<'_> {
             | Mechanism::CustomLine(_)
             | Mechanism::Currency(_) => "use a cycle such as 2026-09",
             Mechanism::Prepayment(own) if own.purchase.is_some() && from.is_some() => {
-                "with purchase: true, set 'effective' to a cycle such as 2026-09"
+                "with `purchase: true`, set `effective` to a cycle such as 2026-09"
             }
             mechanism if mechanism.yearly().is_some() => "use a cycle such as 2026-09",
             _ => "",
@@ -43,7 +43,10 @@ impl Compiler<'_> {
         if !help.is_empty() {
             self.problems.error(
                 &path,
-                format!("clause {id} gives a day, but this kind of clause requires a whole billing cycle"),
+                format!(
+                    "clause {id} starts or ends on a specific day, but this kind of clause requires a whole billing \
+                     cycle"
+                ),
                 help,
             );
         } else {
@@ -71,7 +74,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 message,
-                "use a sum meter with bucket: day, leave this meter out of the scope, or give a cycle instead of a day",
+                "use a meter with `aggregation: sum` and `bucket: day`, remove this meter's usage from `scope`, or \
+                 replace the day with a cycle such as 2026-09",
             );
         }
     }

@@ -45,11 +45,11 @@ impl Compiler<'_> {
                     ("starts", own.starts.is_some()),
                 ] {
                     if given {
-                        let message = format!("clause {id} has a single rate, but '{field}' applies only to tiers");
+                        let message = format!("clause {id} has a single rate, but `{field}` applies only to tiers");
                         self.problems.error(
                             &path.key(field),
                             message,
-                            format!("remove '{field}', or replace 'rate' with 'tiers'"),
+                            format!("remove `{field}`, or replace `rate` with `tiers`"),
                         );
                     }
                 }
@@ -79,7 +79,7 @@ impl Compiler<'_> {
                 Mechanism::TieredRate(TieredRate { tiers, per: own.per.unwrap_or_default(), yearly, may_raise })
             }
             (rate, _) => {
-                let what = if rate.is_some() { "both rate and tiers" } else { "neither rate nor tiers" };
+                let what = if rate.is_some() { "both `rate` and `tiers`" } else { "neither `rate` nor `tiers`" };
                 self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Mechanism::PrivateRate(PrivateRate { rate: Rate::ZERO, may_raise })
             }
@@ -96,7 +96,7 @@ impl Compiler<'_> {
     ) -> Vec<Step> {
         let count = rows.len();
         if count == 0 || count > TIERS_MAX {
-            let help = format!("list 1 to {TIERS_MAX} {what}s in ascending order, and omit up_to on the last");
+            let help = format!("list 1 to {TIERS_MAX} {what}s in ascending order, and omit `up_to` on the last {what}");
             self.problems.error(path, format!("clause {id} has {count} {what}s"), help);
             return Steps::one(Rate::ZERO).steps;
         }
@@ -109,19 +109,20 @@ impl Compiler<'_> {
                 Some(_) if last => self.problems.error(
                     &path,
                     format!("the last {what} of clause {id} has an upper bound, so no {what} covers values above it"),
-                    format!("remove up_to from the last {what}"),
+                    format!("remove `up_to` from the last {what}"),
                 ),
                 None if !last => self.problems.error(
                     &path,
-                    format!("{what} {} of clause {id} has no up_to, but is not the last {what}", index + 1),
-                    format!("set up_to on every {what} except the last"),
+                    format!("{what} {} of clause {id} has no `up_to`, but is not the last {what}", index + 1),
+                    format!("set `up_to` on every {what} except the last"),
                 ),
                 Some(end) if end <= begin => {
                     let (end, begin) = (Quantity(end), Quantity(begin));
                     self.problems.error(
                         &path,
                         format!(
-                            "{what} {} of clause {id} ends at {end}, which is not above its start at {begin}",
+                            "{what} {} of clause {id} ends at {end}, but its `up_to` must be above {begin}, where the \
+                             {what} starts",
                             index + 1
                         ),
                         format!("list the {what}s in ascending order; each starts where the previous {what} ends"),
@@ -171,15 +172,15 @@ impl Compiler<'_> {
         {
             self.problems.error(
                 &path.key("target"),
-                format!("the source and target of waiver clause {id} can match the same usage"),
-                "narrow 'source' or 'target' so that they do not overlap",
+                format!("the `source` and `target` of waiver clause {id} can match the same usage"),
+                "narrow `source` or `target` so that they do not overlap",
             );
         }
         let mut positive = |text: &str, field: &'static str| {
             let path = path.key(field);
             let read = units(text, field, &path, &mut self.problems);
             if read.is_zero() && !self.problems.has_errors() {
-                self.problems.error(&path, format!("clause {id} sets {field} to zero"), "use a value above zero");
+                self.problems.error(&path, format!("clause {id} sets `{field}` to zero"), "use a value above zero");
             }
             read.max(Quantity(1))
         };
@@ -222,19 +223,19 @@ impl Compiler<'_> {
     pub(super) fn check_kind(&mut self, id: &str, kind: PercentKind, scope: &Scope, path: &DocumentPath) {
         let (wrong, what, help) = match kind {
             PercentKind::Attribute => {
-                let help = "add sku, usage_type, operation, region or attributes to the scope, or set 'kind' to \
-                            service or cross_service";
+                let help = "add `sku`, `usage_type`, `operation`, `region` or `attributes` to `scope`, or set `kind` \
+                            to `service` or `cross_service`";
                 (!scope.names_attribute(), "attribute", help)
             }
             PercentKind::Service => {
-                (!scope.names_service(), "service", "add a service to the scope, or set kind: cross_service")
+                (!scope.names_service(), "service", "add `service` to `scope`, or set `kind: cross_service`")
             }
             PercentKind::CrossService => return,
         };
         if wrong {
             self.problems.error(
                 &path.key("scope"),
-                format!("clause {id} has kind: {what}, but its scope selects no {what}"),
+                format!("clause {id} has `kind: {what}`, but its scope selects no {what}"),
                 help,
             );
         }
@@ -249,7 +250,8 @@ impl Compiler<'_> {
                 Threshold::Quantity(units(text, "quantity", &path.key("quantity"), &mut self.problems))
             }
             (spend, _) => {
-                let what = if spend.is_some() { "both spend and quantity" } else { "neither spend nor quantity" };
+                let what =
+                    if spend.is_some() { "both `spend` and `quantity`" } else { "neither `spend` nor `quantity`" };
                 self.problems.error(path, format!("the trigger of clause {id} has {what}"), "set exactly one of them");
                 Threshold::Quantity(Quantity::ZERO)
             }
@@ -267,8 +269,9 @@ impl Compiler<'_> {
         if let Some((meter, _)) = scope.reach(catalogue, self.work).find(|(meter, _)| is_coarse(meter)) {
             self.problems.error(
                 path,
-                format!("clause {id} has period: hour, but meter {} does not store hourly sums", meter.id),
-                "use a sum meter with bucket: hour, leave this meter out of the scope, or remove 'period'",
+                format!("clause {id} has `period: hour`, but meter {} does not store hourly sums", meter.id),
+                "use a meter with `aggregation: sum` and `bucket: hour`, remove this meter's usage from the clause, or \
+                 remove `period`",
             );
         }
     }
@@ -296,11 +299,11 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "clause {id} can raise the rate of SKU {} to {private}, at which the most usage that meter {} \
-                     accepts would cost more than a bill can hold",
+                    "clause {id} sets too high a rate for SKU {}: at {private} per unit, the maximum usage of meter {} \
+                     would exceed the largest amount that a bill can hold",
                     sku.id, meter.id
                 ),
-                "lower the rate, or remove may_raise",
+                "lower the rate, or remove `may_raise`",
             );
         }
     }

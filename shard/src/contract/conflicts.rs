@@ -33,9 +33,10 @@ impl Compiler<'_> {
             self.problems.error(
                 &DocumentPath::top().key("clauses").index(ring[0]),
                 format!(
-                    "waiver clauses {names} have a circular dependency: the target of each is the source of another"
+                    "waiver clauses {names} have a circular dependency: each clause discounts usage (`target`) that \
+                     earns the discount of another clause (`source`)"
                 ),
-                "remove one of the clauses, or narrow its source or target",
+                "remove one of the clauses, or narrow its `source` or `target`",
             );
         }
 
@@ -58,10 +59,10 @@ impl Compiler<'_> {
             self.problems.warning(
                 &DocumentPath::top().key("clauses").index(ring[0]),
                 format!(
-                    "clauses {names} have spend triggers that depend on each other: the discount that applies first \
-                     lowers the spend that another trigger measures"
+                    "clauses {names} have spend triggers that depend on each other; the first discount lowers the \
+                     spend, so a later clause may not reach its `trigger` threshold"
                 ),
-                "use 'quantity' in the triggers, or check that the clauses apply in the intended order",
+                "use `quantity` in the triggers, or check that the clauses apply in the intended order",
             );
         }
     }
@@ -79,7 +80,7 @@ impl Compiler<'_> {
                         &DocumentPath::top().key("clauses").index(index).key("exclusive_group"),
                         format!(
                             "clauses {other} and {id} conflict in exclusive group {group}: both can match the same \
-                             line, and neither is more specific"
+                             bill line, and neither `scope` is more specific than the other"
                         ),
                         "narrow the scope of one clause, or move it to another exclusive group",
                     );

@@ -44,31 +44,34 @@ pub struct ContractDocument {
     pub name: Option<String>,
     /// First billing cycle that this version applies to, such as `2024-09`.
     pub effective: CycleId,
-    /// First billing cycle that this version does not apply to. Default: the contract has no end.
+    /// Billing cycle at which this version ends. The end is exclusive, so this cycle is not covered. Default: the
+    /// contract has no end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<CycleId>,
     /// First billing cycle of the first contract year. Prices with `period: contract_year` count their years from this
-    /// cycle. It cannot be later than `effective`, which is the default. Set it in a later contract version to continue
-    /// the running year.
+    /// cycle. The default is `effective`, and a later cycle is not allowed. To keep the current contract year running
+    /// in a new contract version, set `starts` to the start that the earlier version used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub starts: Option<CycleId>,
-    /// The order in which the stages of bill computation run for this customer. The list must start with `usage` and
-    /// end with `rounding`. A stage that is left out is switched off. Default: the catalogue's order.
+    /// The order of the steps (stages) that compute this customer's bills, such as discounts, credits and tax. The list
+    /// must start with `usage` and end with `rounding`. A stage that is left out is switched off. Default: the
+    /// catalogue's order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stages: Option<Vec<Stage>>,
-    /// Sort keys that decide which credit is used first when a stage has several credits. Each key breaks the ties of
-    /// the previous key, and file order breaks any remaining tie. Default: `priority`, `expiry`, `services`, `age`.
+    /// Decides which credit is used first when several credits apply in the same stage. Credits are sorted by the first
+    /// key in this list, then by the second key, and so on. Credits that still tie are used in file order. Default:
+    /// `priority`, `expiry`, `services`, `age`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credit_order: Option<Vec<CreditKey>>,
     /// The terms of the contract, such as discounts, credits, commitments, fees and taxes. At most 2,000.
     #[serde(default)]
     pub clauses: Vec<ClauseDocument>,
-    /// The customer's subscriptions to plans, catalogue fees and SKUs. Their fees are due with or without usage. At
-    /// most 10,000.
+    /// The customer's subscriptions to plans, catalogue fees and SKUs. Subscription fees are due even without usage. A
+    /// contract can have at most 10,000 subscriptions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<SubscriptionDocument>,
-    /// Billing groups that get a pro forma bill in addition to the real bills. Each group is priced separately. At most
-    /// 1,000.
+    /// Billing groups that get a pro forma bill, which is for information only and is not owed. Each group is priced
+    /// separately. A contract can list at most 1,000 groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pro_forma: Vec<ProFormaDocument>,
     /// The recipient details and payment due dates for the payers' bills.
@@ -77,7 +80,7 @@ pub struct ContractDocument {
 }
 
 /// Settings for the pro forma bill of one billing group. The bill shows what the group would pay as a separate
-/// customer, and is never issued. Tiers, free units and free pools count only the group's usage. Charges are list
+/// customer, and is never issued. Price tiers and free units are based only on the group's usage. Charges are list
 /// prices adjusted by `rules`. The contract's clauses, subscriptions, credits and taxes do not apply, and the pro forma
 /// bill does not affect the real bills. An account that is in the group at the end of a cycle counts as a member for
 /// the whole cycle.
@@ -91,12 +94,12 @@ pub struct ProFormaDocument {
     /// this account.
     pub account: AccountId,
     /// Markups and discounts on list prices. If several rules match a bill line, only the rule with the most specific
-    /// `scope` applies. Two equally specific rules must not be able to match the same line.
+    /// `scope` applies. The contract is rejected if two equally specific rules can match the same line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<ProFormaRuleDocument>,
     /// Extra fees and credits for the group, applied after `rules`. Each entry has the fields of a `custom_line`
-    /// clause, without `mechanism`. A percentage is based on the usage charges after `rules`. `effective` and `until`
-    /// must be billing cycles, not days.
+    /// clause, without `mechanism`. An entry's `percent` is computed from the usage charges after `rules`. Its
+    /// `effective` and `until` must be billing cycles, not days.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<CustomLineDocument>,
 }
@@ -141,11 +144,12 @@ pub struct SubscriptionDocument {
     /// Default: the customer's root account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<AccountId>,
-    /// The subscribing payer. The subscription is charged to the payer's own account. With `group`, this field names
-    /// the payer of that billing group.
+    /// The payer that holds the subscription. The subscription is charged to the payer's own account. If `group` is
+    /// also set, this field names the payer of that billing group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payer: Option<AccountId>,
-    /// The subscribing billing group. Requires `payer`. The subscription is charged to that payer's own account.
+    /// The billing group that holds the subscription. You must also set `payer`. The subscription is charged to that
+    /// payer's own account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
     /// Name of the plan to subscribe to. If the subscriber is the customer, a payer or a billing group, the plan covers
@@ -155,14 +159,14 @@ pub struct SubscriptionDocument {
     /// Id of the catalogue fee to subscribe to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fee: Option<String>,
-    /// Id of the SKU to subscribe to. The `minimum` of the SKU's price is then due even without usage. If the price has
-    /// `flat_when_zero`, the flat fee of its first tier is also due.
+    /// Id of the SKU to subscribe to. The subscriber then owes the `minimum` of the SKU's price, even without usage. If
+    /// the price sets `flat_when_zero`, the subscriber also owes the flat fee of the first tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
-    /// Number of units of the fee, from 0 to 10^9. Only with `fee`. Default: 1.
+    /// Number of units of the fee, from 0 to 10^9. Allowed only with `fee`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
-    /// Number of seats at the start of the subscription, from 0 to 10^9. Only with `plan`. Default: 1.
+    /// Number of seats at the start of the subscription, from 0 to 10^9. Allowed only with `plan`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<String>,
     /// First day of the subscription, such as `2026-09-18`. For a fee that is prorated by time, this can be a
@@ -172,15 +176,16 @@ pub struct SubscriptionDocument {
     /// end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
-    /// If true, one-time fees and fees due in advance are billed on a separate purchase bill on the day they are due.
-    /// If false, they are lines on the cycle's bill. Only with `plan` or `fee`. Default: false.
+    /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. If false, they
+    /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
-    /// First paid day after the free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. Only with `plan`.
+    /// First paid day after the free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. Allowed only with
+    /// `plan`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial_until: Option<Timestamp>,
     /// Changes of plan, seats or status, oldest first. Changes on the same day are merged, and later entries override
-    /// earlier entries. Only with `plan`. At most 1,100.
+    /// earlier entries. Allowed only with `plan`. A subscription can have at most 1,100 changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeDocument>,
 }
@@ -203,9 +208,10 @@ pub struct ChangeDocument {
     /// Pauses, resumes, cancels or reinstates the subscription.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<SubscriptionStatus>,
-    /// How a change in the middle of a period is billed. The default is `time` for an upgrade, and `next` for a
-    /// downgrade or a cancellation. An upgrade is a change to a longer period, or to the same period at an equal or
-    /// higher price. A cancellation accepts only `time` and `next`.
+    /// How a change in the middle of a billing period is billed. An upgrade defaults to `time`, which prorates the
+    /// change. A downgrade or a cancellation defaults to `next`, which waits for the next period. A change is an
+    /// upgrade if the new plan has a longer billing period, or the same period at an equal or higher price. A
+    /// cancellation accepts only `time` and `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle: Option<Settle>,
 }
@@ -220,8 +226,8 @@ pub enum SubscriptionStatus {
     /// Suspends the plan's fees, prices and allowances. Fees paid in advance earn a proration credit for the paused
     /// days.
     Paused,
-    /// Cancels the subscription. It ends at the start of the first period after the plan's notice period
-    /// (`notice_days`). With `settle: time`, it ends as soon as the notice period is over.
+    /// Cancels the subscription. The subscription runs through the plan's notice period (`notice_days`), and ends when
+    /// the next billing period starts. With `settle: time`, it ends as soon as the notice period is over.
     Cancelled,
     /// Withdraws a cancellation that has not yet taken effect.
     Reinstated,
@@ -235,10 +241,10 @@ pub enum Settle {
     /// Prorates the change. The old plan and the new plan are each charged for their own days.
     Time,
     /// Applies the new plan to the whole period, and charges the difference between the two plans. Both plans must have
-    /// the same period and anchor.
+    /// the same billing period and the same `anchor`, which sets the day on which periods start.
     Difference,
-    /// Starts a new, fully charged period on the day of the change. The old plan earns no proration credit. The new
-    /// plan must have `anchor: start`.
+    /// Starts a new, fully charged period on the day of the change. The unused days of the old plan are not credited.
+    /// The new plan must have `anchor: start`.
     Full,
     /// Defers the change to the start of the next period.
     Next,
@@ -253,26 +259,26 @@ pub enum CreditKey {
     Priority,
     /// The credit with the earliest `until` is used first. Credits that never expire are used last.
     Expiry,
-    /// The credit with the fewest `service` patterns in its scope is used first. Credits that are not limited to any
-    /// service are used last.
+    /// The credit whose `scope` lists the fewest `service` patterns is used first. Credits that apply to all services
+    /// are used last.
     Services,
     /// The credit with the earliest `effective` is used first.
     Age,
 }
 
-/// A clause is one term of the contract, and `mechanism` selects its type. Clauses apply in stages. Each clause works
-/// on the net amount, which is the amount left after the clauses before it. Within a stage, percentages apply before
-/// fixed amounts and maximums before minimums, regardless of file order. Credits follow `credit_order`, and other
-/// clauses apply in file order.
+/// A clause is one term of the contract, and `mechanism` selects its type. A bill is computed in a series of steps
+/// (stages), and each type of clause applies in its own stage. Each clause works on the net amount, which is the amount
+/// left after earlier clauses. Within a stage, percentages always apply before fixed amounts, and maximums before
+/// minimums. Credits follow `credit_order`, and other clauses apply in file order.
 ///
 /// Amounts are decimals in the catalogue's currency, from 0 to 10^15 with at most 12 decimal places. Percentages range
-/// from 0 to 100 with at most 16 decimal places, so `"12"` means 12 percent. A field's description states any
-/// exception.
+/// from 0 to 100 with at most 16 decimal places, so `"12"` means 12 percent. Fields with a different range say so in
+/// their descriptions.
 ///
-/// A clause can start or end in the middle of a cycle if the meters in its scope can split usage by day. The mechanisms
-/// `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept only whole
-/// cycles. The same holds for any clause with `period: contract_year`. A prepayment with `purchase` must start with a
-/// whole cycle.
+/// A clause can start or end in the middle of a cycle if the meters in its scope can split usage by day. However, the
+/// mechanisms `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept only
+/// whole cycles. So does any clause with `period: contract_year`. A prepayment with `purchase: true` must start at the
+/// beginning of a cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "mechanism", rename_all = "snake_case")]

@@ -38,8 +38,8 @@ macro_rules! clause {
 pub(super) use clause;
 
 clause!(
-    /// A negotiated unit price that replaces the list price, in stage `private_rates`. Set either `rate` or `tiers`.
-    /// The fields `model`, `bound`, `per`, `period` and `starts` are allowed only with `tiers`.
+    /// A negotiated unit price that replaces the list price. It applies in stage `private_rates`. Set either `rate` or
+    /// `tiers`. The fields `model`, `bound`, `per`, `period` and `starts` are allowed only with `tiers`.
     PrivateRateDocument {
         /// The bill lines that get the private rate.
         scope: ScopeDocument,
@@ -62,14 +62,14 @@ clause!(
         #[serde(default, skip_serializing_if = "Option::is_none")]
         period: Option<LadderPeriod>,
         /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
-        /// cycle. Set it in a later contract version to continue the running year.
+        /// cycle. In a new contract version, keep the earlier start so that the current year does not restart.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// If true, the private rate also applies where it is higher than the list price.
         #[serde(default)]
         may_raise: bool,
-        /// Name of a group of mutually exclusive clauses. Only the clause with the most specific matching `scope`
-        /// applies to a line. Two equally specific clauses that can match the same line are rejected.
+        /// Name of a group of mutually exclusive clauses. If several match a bill line, only the clause with the most
+        /// specific `scope` applies. The contract is rejected if two equally specific clauses can match one line.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         exclusive_group: Option<String>,
     }
@@ -94,25 +94,28 @@ clause!(
         /// A spend or quantity threshold that must be reached before the discount applies. Default: none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         trigger: Option<Box<TriggerDocument>>,
-        /// Name of a group of mutually exclusive clauses. Only the clause with the most specific matching `scope`
-        /// applies to a line. Two equally specific clauses that can match the same line are rejected.
+        /// Name of a group of mutually exclusive clauses. If several match a bill line, only the clause with the most
+        /// specific `scope` applies. The contract is rejected if two equally specific clauses can match one line.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         exclusive_group: Option<String>,
     }
 );
 
 clause!(
-    /// A bundled discount, in stage `usage_waiver`. Every `source_units` of source usage earn a discount on
-    /// `target_units` of target usage. This entitlement can be fractional, and is rounded half up to 12 decimals.
+    /// A bundled discount: usage of one product (`source`) earns discounted units of another (`target`). The ratio is
+    /// `source_units` to `target_units`. The number of earned units (the entitlement) can be fractional, and is rounded
+    /// half up to 12 decimals. The clause applies in stage `usage_waiver`.
     ///
-    /// Each account first uses its own entitlement, in order of account id. Its target usage is ordered by highest unit
-    /// price, earliest meter bucket, then largest quantity in the bucket. The remainder goes to other accounts, ordered
-    /// by highest unit price, account id, earliest bucket, then largest quantity. Account id, SKU, dimensions and tier
-    /// break any ties. A unit is never waived twice.
+    /// Each account, in order of id, first applies the units that it earned to its own usage. The most expensive usage
+    /// is discounted first, then the earliest time bucket, then the largest quantity. Leftover units go to other
+    /// accounts in the same order, except that account id ranks directly after price. Any ties are broken by account
+    /// id, SKU, dimensions and tier. No unit is discounted twice.
     WaiverDocument {
-        /// The usage that earns the entitlement, including free units. All its SKUs must have the same unit.
+        /// The usage that earns the discounted units. Free usage also counts. All SKUs in this scope must have the same
+        /// unit.
         source: ScopeDocument,
-        /// The usage that is discounted, not counting free units. All its SKUs must have the same unit.
+        /// The usage to discount. Units that are already free are skipped. All SKUs in this scope must have the same
+        /// unit.
         target: ScopeDocument,
         /// Number of source units that earn `target_units`. Must be above 0 and at most 10^16.
         #[serde(default = "one")]
@@ -123,21 +126,21 @@ clause!(
         /// Percentage taken off the target's unit price after private rates, from 0 to 100.
         #[serde(default = "hundred")]
         percent: String,
-        /// Which other accounts can use an entitlement that an account leaves unused: accounts of the same `payer`, or
-        /// all accounts of the `customer`.
+        /// Which accounts can use the discounted units that another account earned but did not use. With `payer`, only
+        /// accounts of the same payer can use them. With `customer`, all of the customer's accounts can.
         #[serde(default)]
         per: Per,
-        /// When an unused entitlement expires: at the end of the `cycle` (default) or of the `hour` that earned it.
-        /// With `hour`, the source and target meters must have hourly or five-minute buckets.
+        /// When unused discounted units expire: at the end of the `cycle` (default) or `hour` in which they were
+        /// earned. With `hour`, the source and target meters must have hourly or five-minute buckets.
         #[serde(default, skip_serializing_if = "is_default")]
         period: WaiverPeriod,
     }
 );
 
 clause!(
-    /// A percentage discount that grows with spend or quantity, in stage `volume`. The discount is computed on the net
-    /// amount of the whole scope and rounded once. It is then divided among the charges in proportion to their net
-    /// amounts. Each charge gets one discount line, or one line per band with `model: graduated`.
+    /// A percentage discount that grows with spend or quantity. It applies in stage `volume`. The discount is computed
+    /// on the total of all charges in `scope` and rounded once. It is then divided among those charges in proportion to
+    /// their net amounts. Each charge gets one discount line, or one line per band with `model: graduated`.
     VolumeDocument {
         /// The bill lines that are measured and discounted. Default: all lines.
         #[serde(default)]
@@ -145,9 +148,9 @@ clause!(
         /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Whether the scope's net amount (`spend`) or its `quantity` selects the band. With `quantity`, all SKUs in
-        /// the scope must have the same unit. Graduated quantity bands divide the net amount in proportion to the
-        /// quantity in each band.
+        /// Whether the discount band is chosen by the net amount (`spend`) or by the units used (`quantity`). With
+        /// `quantity`, all SKUs in the scope must have the same unit. With `quantity` and `model: graduated`, a band
+        /// that holds a third of the units discounts a third of the net amount.
         #[serde(default)]
         measure: Measure,
         /// How the bands apply to the total spend or quantity.
@@ -164,7 +167,7 @@ clause!(
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
         /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
-        /// cycle. Set it in a later contract version to continue the running year.
+        /// cycle. In a new contract version, keep the earlier start so that the current year does not restart.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// The discount bands in ascending order, starting at zero. The last band has no `up_to`.
@@ -200,9 +203,9 @@ clause!(
     /// A credit balance that pays for charges until it is used up or expires (`until`). Several credits in one stage
     /// are used in the contract's `credit_order`.
     ///
-    /// A credit first pays the charges of its owner (`account`). Other accounts follow, highest eligible net amount
-    /// first. Within an account, the service with the highest net amount goes first, and within a service the largest
-    /// charge. Account id, service name and line order break ties.
+    /// A credit first pays the charges of its owner (`account`). It then pays for other accounts, starting with the
+    /// account that has the highest eligible charges. Within an account, it pays for the most expensive service first,
+    /// starting with the largest charge. Ties are broken by account id, service name and line order.
     CreditDocument {
         /// When the credit is applied during bill computation.
         #[serde(default)]
@@ -213,8 +216,8 @@ clause!(
         /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Total credit over all bills. A later contract version can raise the total, and credit that has already been
-        /// used counts against the new total.
+        /// Total amount of the credit, across all bills. A later contract version can raise this amount. The available
+        /// balance is then the new amount minus the credit already used.
         amount: String,
         /// The account that owns the credit. The credit then pays only for charges on the bill of that account's payer.
         /// Default: no owner, so the charges of all payers are eligible.
@@ -223,20 +226,20 @@ clause!(
         /// If false, the credit pays only for the charges of its owner (`account`). Default: true.
         #[serde(default = "yes", skip_serializing_if = "is_true")]
         sharing: bool,
-        /// Credits with a lower number are used first, subject to `credit_order`. Default: 0.
+        /// A credit with a lower number is used first, unless `credit_order` sorts by another key first. Default: 0.
         #[serde(default, skip_serializing_if = "is_default")]
         priority: u32,
     }
 );
 
 clause!(
-    /// A prepaid balance that pays for charges at an optional discount, in stage `prepayment`. All payers share the
-    /// balance until it is used up or expires (`until`). Each charge draws its discounted amount from the balance, so a
-    /// charge of 100 with a 10 percent discount draws 90.
+    /// A prepaid balance that pays for charges, optionally at a discount. It applies in stage `prepayment`. All payers
+    /// share the balance until it is used up or expires (`until`). For example, with a 10 percent discount, a charge of
+    /// 100 draws 90 from the balance.
     ///
-    /// The covered amount is divided among the charges in scope in proportion to their net amounts. Each charge gets
-    /// one line for the discount and one line for the amount drawn. Reckoner bills the prepayment itself only if
-    /// `purchase` is true.
+    /// The amount that the balance pays is divided among the charges in scope in proportion to their net amounts. Each
+    /// charge gets one line for the discount and one line for the amount drawn. Reckoner bills the customer for the
+    /// prepaid `amount` only if `purchase` is true.
     PrepaymentDocument {
         /// The bill lines that the balance can pay for. Default: all lines.
         #[serde(default)]
@@ -249,8 +252,8 @@ clause!(
         /// Percentage discount on the charges that the balance pays for. Must be below 100.
         #[serde(default = "zero")]
         percent: String,
-        /// If true, the part of `amount` that has not been billed yet is charged immediately on a separate purchase
-        /// bill. Taxes apply to the purchase, but discounts, credits and prepayments do not. Default: false.
+        /// If true, Reckoner immediately issues a separate bill for the prepaid `amount`, less any part already billed.
+        /// Taxes apply to that bill, but discounts, credits and prepayments do not. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         purchase: bool,
         /// The payer that is billed for the purchase. Only with `purchase`. Default: the payer of the root account.
@@ -263,8 +266,8 @@ clause!(
 );
 
 clause!(
-    /// A fee that is a percentage of spend, such as a support plan, in stage `fees`. Each payer or account with spend
-    /// gets its own fee line. Charges that other clauses add do not count as spend. Set either `percent` or `tiers`.
+    /// A fee that is a percentage of spend, such as a support plan. It applies in stage `fees`. Each payer or account
+    /// with spend gets its own fee line. Charges added by other clauses are not spend. Set either `percent` or `tiers`.
     PercentFeeDocument {
         /// Whether spend is measured after earlier stages (`net`) or at list prices (`list`).
         #[serde(default)]
@@ -278,17 +281,17 @@ clause!(
         /// A single percentage for all spend, from 0 to 100.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         percent: Option<String>,
-        /// Percentages by spend, in ascending order from zero. Each tier includes its upper bound (`up_to`).
+        /// Spend tiers, each with its own percentage, in ascending order. Each tier includes its upper bound (`up_to`).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         tiers: Vec<BandDocument>,
         /// How `tiers` apply to the spend. Default: `graduated`, which gives one bill line per tier.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         model: Option<TierModel>,
-        /// Minimum fee for each payer or account with lines in scope. If the computed fee is lower, a separate line
-        /// charges the difference.
+        /// Minimum fee for each payer or account that has charges in `scope`. If the computed fee is lower, a separate
+        /// line charges the difference.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         minimum: Option<String>,
-        /// How `minimum` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
+        /// How `minimum` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
         /// First day or timestamp at which `minimum` applies. Only with `prorate`. Default: the clause's start.
@@ -310,7 +313,7 @@ clause!(
 );
 
 clause!(
-    /// A fixed fee, charged in each cycle or once, in stage `fees`. It is due even without usage and is never prorated.
+    /// A fixed recurring or one-time fee. It applies in stage `fees`, is due even without usage, and is never prorated.
     FeeDocument {
         /// Price per unit. The fee is `amount` multiplied by `quantity`.
         amount: String,
@@ -331,7 +334,7 @@ clause!(
 
 clause!(
     /// An agreed surcharge or rebate, applied in stage `fees` after the other fees. Set either a flat `amount` or a
-    /// `percent`. A percentage ignores charges that other clauses add.
+    /// `percent`. A `percent` is not applied to charges that other clauses add.
     CustomLineDocument {
         /// Flat amount for each cycle, from -10^15 to 10^15. A negative amount is a rebate.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -345,12 +348,12 @@ clause!(
         /// Lines to remove from `scope`. Only with `percent`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// If true, `percent` adds one line per charge, on that charge's account. If false, it adds one line per payer.
-        /// Default: false.
+        /// If true, the percentage appears as a separate line for each charge, on that charge's account. If false, it
+        /// appears as one line for each payer. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         itemised: bool,
-        /// The account that is charged, unless the line is itemised. Default: each payer for a percentage, and the
-        /// payer of the root account for a flat amount.
+        /// The account that is charged, unless `itemised` is true. By default, a `percent` is charged to each payer,
+        /// and a flat `amount` is charged to the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
         /// The service that the line appears under, unless it is itemised. Default: the clause's `id`.
@@ -360,8 +363,8 @@ clause!(
 );
 
 clause!(
-    /// A minimum spend for each billing cycle, in stage `limits`. If the net amount of the scope is below `amount`, one
-    /// true-up line charges the difference. Charges paid by credits in stage `credits_before` count in full.
+    /// A minimum spend for each billing cycle, applied in stage `limits`. If the net charges in `scope` total less than
+    /// `amount`, a true-up line charges the difference. Charges paid by a credit with `stage: before` still count.
     MinimumDocument {
         /// The bill lines that count towards the minimum. Default: all lines.
         #[serde(default)]
@@ -371,7 +374,7 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The minimum spend for one billing cycle.
         amount: String,
-        /// How `amount` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
+        /// How `amount` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
         /// First day or timestamp at which the minimum applies. Only with `prorate`. Default: the clause's start.
@@ -380,26 +383,26 @@ clause!(
         /// Day or timestamp at which the minimum ends (exclusive). Only with `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
-        /// Whether each payer with lines in scope owes the minimum, or all payers owe it together.
+        /// Whether the minimum applies to each payer that has charges in `scope`, or to all payers together.
         #[serde(default)]
         per: Per,
-        /// With `per: payer`, the minimum applies only to this payer, even without usage. With `per: customer`, this
-        /// payer is billed for the true-up, and the default is the payer of the root account.
+        /// With `per: payer`, this is the only payer that owes the minimum, even if it has no usage. With
+        /// `per: customer`, this payer is billed for any shortfall (default: the payer of the root account).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The service that the true-up appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
-        /// If true, each true-up is deducted from later cycles, to the extent that they exceed the minimum. With an
-        /// `amount` of 0, a negative total is carried forward instead of being paid out. Default: false.
+        /// If true, a shortfall that was charged is credited back in later cycles, against spend above the minimum. If
+        /// `amount` is 0, this carries a negative total forward instead of paying it out. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         carry_over: bool,
     }
 );
 
 clause!(
-    /// A spend cap for each billing cycle, in stage `limits`. Any net amount above `amount` is taken off the lines in
-    /// proportion to their net amounts. Charges paid by credits in stage `credits_before` count towards the cap.
+    /// A spend cap for each billing cycle, applied in stage `limits`. If the net charges in `scope` exceed `amount`,
+    /// they are reduced proportionally. Charges paid by a credit with `stage: before` still count towards the cap.
     MaximumDocument {
         /// The bill lines that are capped. Default: all lines.
         #[serde(default)]
@@ -409,7 +412,7 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The maximum spend for one billing cycle.
         amount: String,
-        /// How `amount` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
+        /// How `amount` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
         /// First day or timestamp at which the cap applies. Only with `prorate`. Default: the clause's start.
@@ -427,7 +430,7 @@ clause!(
 clause!(
     /// A table of tax rates, applied in stage `tax` to the net amount of each charge, including fees. Taxes from
     /// several clauses add up, and a tax is never taxed itself. The bill has one tax line per payer, rate and service.
-    /// Each tax line is rounded to the currency's minor unit, regardless of the catalogue's `rounding.at`.
+    /// Each tax line is always rounded to the currency's minor unit, whatever the catalogue's `rounding.at` setting.
     TaxDocument {
         /// The tax rates, 1 to 1,000 entries. Each charge is taxed at the first rate whose scope matches it.
         rates: Vec<TaxRateDocument>,
@@ -438,9 +441,9 @@ clause!(
 );
 
 clause!(
-    /// Converts bills to another currency, in the final stage. Bill lines, the unrounded total, balances and all
-    /// contract amounts stay in the catalogue's currency. The unrounded total is converted once and then rounded. The
-    /// first bill of a cycle fixes the currency and the exchange rate for that cycle's later bills.
+    /// Bills the customer in another currency. As the last step, the bill's unrounded total is converted and then
+    /// rounded. Bill lines, balances and all amounts in the contract stay in the catalogue's currency. All bills of a
+    /// cycle use the same currency and exchange rate as that cycle's first bill.
     CurrencyDocument {
         /// The currency to convert from, as an ISO 4217 code. It must be the catalogue's currency.
         from: Currency,
@@ -451,8 +454,8 @@ clause!(
         payer: Option<AccountId>,
         /// 1 to 1,000 exchange rates, oldest first. Each cycle uses the rate that is in force when the cycle ends.
         rates: Vec<ExchangeRateDocument>,
-        /// Decimal places of the converted total, from -6 to 12. Default: the minor unit of the billing currency. The
-        /// catalogue's rounding mode applies.
+        /// Number of decimal places to round the converted total to, from -6 to 12. Rounding uses the catalogue's
+        /// rounding mode. Default: the usual number for the billing currency, such as 2 for `EUR`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         decimals: Option<i32>,
     }
@@ -465,7 +468,8 @@ clause!(
 pub struct ExchangeRateDocument {
     /// First day on which the rate applies, such as `2026-09-30`.
     pub effective: Timestamp,
-    /// Value of one unit of `from` in the currency `to`. Must be above 0 and at most 10^7, with up to 18 decimals.
+    /// Units of the `to` currency for one unit of the `from` currency. Above 0 and at most 10^7, with up to 18
+    /// decimals.
     pub rate: String,
 }
 
@@ -491,11 +495,12 @@ pub struct TaxRateDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PercentKind {
-    /// Applies in stage `attribute_percent`. The scope must set a SKU, usage type, operation, region or attribute.
+    /// A discount on specific usage, applied in stage `attribute_percent`. The `scope` must set `sku`, `usage_type`,
+    /// `operation`, `region` or `attributes`.
     Attribute,
-    /// Applies in stage `service_percent`. The scope must set a service.
+    /// A discount on a service, applied in stage `service_percent`. The `scope` must set `service`.
     Service,
-    /// Applies in stage `cross_service_percent`. The scope can cover several services or the whole bill.
+    /// A discount on several services or on the whole bill, applied in stage `cross_service_percent`.
     CrossService,
 }
 

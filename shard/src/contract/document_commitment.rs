@@ -13,15 +13,15 @@ clause!(
     /// counted from `starts`. The discount applies in stage `cross_service_percent`. Any shortfall is charged in stage
     /// `shortfall`.
     ///
-    /// The spend that counts towards the commitment is the net amount of the lines in scope after stage
-    /// `cross_service_percent`. By default, charges paid by credits in stage `credits_before` count in full.
-    /// Marketplace spend is measured after the same stage, but counts only up to `marketplace_share`. Spend above one
+    /// The charges in `scope` count towards the commitment at their amount after the discounts of stage
+    /// `cross_service_percent`. By default, a charge still counts in full if a credit with `stage: before` paid for it.
+    /// Marketplace charges are measured in the same way, but count only up to `marketplace_share`. Spend above one
     /// year's commitment does not carry over to the next year.
     ///
-    /// The shortfall is the commitment minus the counted spend, if that is above zero. It is charged as one line in the
-    /// last cycle of the contract year, or in the clause's last cycle if that comes first. A billed shortfall then
-    /// counts as spend for that year. While a contract year is running, a later contract version must keep the clause
-    /// or end it with `until`.
+    /// If the counted spend is below the commitment, the difference is the shortfall. The shortfall is charged as one
+    /// line in the last cycle of the contract year, or in the clause's last cycle if the clause ends earlier. A billed
+    /// shortfall then counts as spend for that year. While a contract year is running, a later contract version must
+    /// keep the clause or end it with `until`.
     CommitmentDocument {
         /// Percentage discount on the net amount of the lines in scope, from 0 to 100. Default: 0.
         #[serde(default = "zero")]
@@ -35,8 +35,8 @@ clause!(
         /// Lines to remove from `scope`. They are not discounted and do not count towards the commitment.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// First billing cycle of the first contract year. Default: the clause's first cycle. Set it in a later
-        /// contract version to continue the running year.
+        /// First billing cycle of the first contract year. Default: the clause's first cycle. To keep the current
+        /// contract year running in a new contract version, set `starts` to the start that the earlier version used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// Committed spend for each contract year, in order. List 1 to 20 amounts. Nothing is committed after the last
@@ -50,8 +50,8 @@ clause!(
         /// `"0.25"` is 25 percent.
         #[serde(default = "quarter")]
         marketplace_share: String,
-        /// If true, charges paid by credits in stage `credits_before` do not count towards the commitment. Default:
-        /// false.
+        /// If true, charges that are paid by a credit with `stage: before` do not count towards the commitment.
+        /// Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         credits_reduce: bool,
         /// The payer that is billed for a shortfall. Default: the payer of the root account.
@@ -73,13 +73,14 @@ clause!(
     /// `usage_commitment`. Set exactly one of `amount` and `quantity`. Also set `overage_factor`, `true_up` or both.
     ///
     /// Usage up to the commitment costs its normal price. Usage above the commitment (overage) costs that price
-    /// multiplied by `overage_factor`, and the surcharge appears on a separate line. All usage charges after private
-    /// rates count towards the commitment, including per-record fees and the minimums and maximums of prices.
-    /// Subscription fees do not count.
+    /// multiplied by `overage_factor`. The surcharge appears on a separate line. Usage charges count towards the
+    /// commitment after any negotiated (private) rates are applied. They include per-record fees, and any adjustment
+    /// for a price's `minimum` or `maximum`. Subscription fees do not count.
     ///
-    /// If the scope covers several tiered pools, the commitment is divided among them in proportion to their charges,
-    /// or to their billable units for a quantity commitment. In each pool, the first units are within the commitment
-    /// and the last units are overage.
+    /// The scope can cover several pools, which are groups of usage that move through price tiers separately. A
+    /// committed `amount` is then divided among the pools in proportion to their charges, and a committed `quantity` in
+    /// proportion to their billable units. In each pool, the first units count as committed usage and the rest as
+    /// overage.
     UsageCommitmentDocument {
         /// The bill lines that count towards the commitment. Default: all lines.
         #[serde(default)]
@@ -90,8 +91,8 @@ clause!(
         /// Committed spend for each period. Cannot be combined with `quantity`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         amount: Option<String>,
-        /// Committed number of billable units for each period. All SKUs in the scope must have the same unit. Cannot be
-        /// combined with `amount`.
+        /// Number of billable units that the customer commits to in each period. All SKUs in the scope must have the
+        /// same unit. Cannot be combined with `amount`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quantity: Option<String>,
         /// Multiplier for the price of usage above the commitment, from 1 to 10. The default of 1 adds no surcharge.
@@ -106,14 +107,16 @@ clause!(
         /// not allowed otherwise.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         true_up_rate: Option<String>,
-        /// The payer that is billed for the true-up. Only with `true_up`. Default: the payer of the root account.
+        /// The payer that is billed for the true-up. Allowed only with `true_up`. Default: the payer of the root
+        /// account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The period that the commitment covers. Default: `cycle`.
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
-        /// First billing cycle of the first contract year. Only with `period: contract_year`. Default: the clause's
-        /// first cycle. Set it in a later contract version to continue the running year.
+        /// First billing cycle of the first contract year. Allowed only with `period: contract_year`. Default: the
+        /// clause's first cycle. To keep the current contract year running in a new contract version, set `starts` to
+        /// the start that the earlier version used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
     }

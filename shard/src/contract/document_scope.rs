@@ -8,16 +8,17 @@ use crate::pricing::document_price::TierBound;
 use crate::pricing::selector::PatternTexts;
 
 /// A scope selects bill lines. A line must match every field that is set, so an empty scope matches all lines. Each
-/// field takes a pattern or a list of up to 1,000 patterns, of which one must match. In a pattern, `*` matches any
-/// sequence of characters.
+/// field takes a pattern or a list of up to 1,000 patterns. A list matches if any of its patterns matches. In a
+/// pattern, `*` matches any sequence of characters.
 ///
-/// A charge that a clause adds, such as a fee, a true-up or a tax, has the clause's id as its `sku` and `usage_type`.
-/// The charge has the clause's `service`, and no operation, region or attributes.
+/// A scope can also match a charge that a clause adds, such as a fee, a true-up or a tax. The `sku` and `usage_type` of
+/// such a charge are the clause's `id`, and its `service` is the clause's `service`. The charge has no operation,
+/// region or attributes.
 ///
-/// Exclusive groups and pro forma rules apply the most specific matching scope. A scope that sets `sku` is the most
-/// specific. Ties are broken first by how many of `usage_type`, `operation`, `region` and the attributes a scope sets.
-/// They are then broken by whether it sets `service`, and finally by how many of `account`, `group` and `payer` it
-/// sets.
+/// When several clauses of an `exclusive_group` or several pro forma rules match a line, only the most specific scope
+/// applies. Four tests decide, in order. First, a scope that sets `sku` wins. Second, the scope that sets more of
+/// `usage_type`, `operation`, `region` and the attributes wins. Third, a scope that sets `service` wins. Last, the
+/// scope that sets more of `account`, `group` and `payer` wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -68,17 +69,17 @@ pub enum Per {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PercentBase {
-    /// The amount left after earlier clauses, so percentages compound. Discounts of 10 and 20 percent take off 28
-    /// percent in total.
+    /// The discount is computed from the amount left after earlier clauses, so percentages compound. Discounts of 10
+    /// and 20 percent take off 28 percent in total.
     #[default]
     Remaining,
-    /// The amount at the start of the stage, so percentages add up. Discounts of 10 and 20 percent take off 30 percent
-    /// in total. The total discount never exceeds the charge.
+    /// The discount is computed from the amount before any clause of the same stage, so percentages add up. Discounts
+    /// of 10 and 20 percent take off 30 percent in total. The total discount never exceeds the charge.
     Stage,
 }
 
-/// A spend or quantity threshold that must be reached before a discount applies. The threshold has its own scope, so it
-/// can measure another service. Set exactly one of `spend` and `quantity`.
+/// A spend or quantity threshold that must be reached before a discount applies. The threshold has its own `scope`, so
+/// usage of one service can unlock a discount on another service. Set exactly one of `spend` and `quantity`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -121,22 +122,23 @@ pub enum LadderPeriod {
     /// The total restarts at zero in each billing cycle.
     #[default]
     Cycle,
-    /// The total accumulates over a contract year of twelve billing cycles, for at most 20 years. A balance carries the
-    /// total from each bill to the next. With `model: volume`, the year's total including the current cycle selects the
-    /// tier for that cycle. Earlier cycles are not repriced.
+    /// The total accumulates over a contract year of twelve billing cycles, for at most 20 years. Each bill continues
+    /// from the total of the previous bill. With `model: volume`, a cycle's tier is determined by the year-to-date
+    /// total, including that cycle. Earlier cycles are not repriced.
     ContractYear,
 }
 
-/// One tier of a private rate. The tiers count the billable units of all lines in the clause's scope together, so those
-/// lines must have the same unit.
+/// One tier of a negotiated (private) rate. The tiers apply to the combined billable units of all lines in the clause's
+/// `scope`, so those lines must have the same unit.
 ///
-/// If the scope covers several pools with their own list-price tiers, each private tier is divided among those pools,
-/// lowest tier first. A pool's share is proportional to its units that earlier private tiers have not covered. Pools
-/// are ordered by their first bill line (payer, item, tier), and each pool's units keep their order.
+/// The scope can cover several pools, which are groups of usage that move through the list-price tiers separately. The
+/// units of each private tier are then divided among the pools, starting with the lowest tier. Each pool's share is
+/// proportional to the units that it has left after the lower private tiers. Pools are ordered by their first bill line
+/// (payer, item, tier), and each pool's units keep their order.
 ///
-/// The units are then split into ranges at every list tier bound and every private tier bound. A range is divided among
-/// its lines by the largest remainder method. In each range, the private rate applies if it is lower than the list
-/// rate.
+/// Each unit is then charged at the lower of its private rate and its list rate. To compare the rates, the units are
+/// split into ranges wherever a list tier or a private tier ends. Each range is divided among its bill lines by the
+/// largest remainder method.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -97,8 +97,8 @@ impl<'c> Hints<'c> {
                 price.id
             );
             let help = format!(
-                "model: volume charges every unit at the rate of the tier reached; with model: graduated, {above} \
-                 units would cost {by_tiers}"
+                "`model: volume` charges all units at the rate of the highest tier reached; with `model: graduated`, \
+                 {above} units would cost {by_tiers}"
             );
             self.problems.hint(&path.key("model"), message, help);
         }
@@ -120,7 +120,7 @@ impl<'c> Hints<'c> {
                 self.problems.hint(
                     &path.key("allowances").index(index),
                     message,
-                    "for a one-time pack of units, set period: once on the allowance",
+                    "for a one-time pack of units, set `period: once` on the allowance",
                 );
             }
             let mut skus = own.skus.iter().map(|sku| self.catalogue.sku(*plan.skus.get(sku).unwrap_or(sku)));
@@ -144,10 +144,11 @@ impl<'c> Hints<'c> {
             !has_plans && !skus.is_empty() && skus.iter().all(|sku| catalogue.sku_by_id(sku.id.as_str()).is_some());
         if clause.exclude.iter().any(|scope| *scope == clause.scope || *scope == Default::default()) {
             let message = format!(
-                "clause {id} excludes everything in its scope, so a bill of {} would not change",
+                "clause {id} has no effect, because `exclude` removes everything in its `scope`: a bill of {} would \
+                 not change",
                 self.example()
             );
-            self.problems.hint(&path.key("exclude"), message, "narrow the exclusion, or remove the clause");
+            self.problems.hint(&path.key("exclude"), message, "narrow `exclude`, or remove the clause");
         }
         match &clause.mechanism {
             Mechanism::Percent(_) if is_listed && skus.iter().all(|sku| self.is_free(sku)) => {
@@ -176,11 +177,14 @@ impl<'c> Hints<'c> {
             plan.fees.iter().any(|fee| fee.free_seats.is_some()) || plan.allowances.iter().any(|own| own.per_seat)
         };
         if seats > Quantity::ONE && plans.peek().is_some() && !plans.any(counts_seats) {
-            let message = format!("{seats} seats on plan {} have the same price and allowances as 1 seat", own.plan);
+            let message = format!(
+                "plan {} does not charge per seat: {seats} seats have the same price and allowances as 1 seat",
+                own.plan
+            );
             self.problems.hint(
                 path,
                 message,
-                "set per_seat: true on each fee or allowance that should scale with seats",
+                "set `per_seat: true` on each fee or allowance that should scale with seats",
             );
         }
     }
@@ -190,7 +194,7 @@ impl<'c> Hints<'c> {
         if (1..Rate::ONE.0 / 100).contains(&rate.share.0) {
             let (tax, percent) = (EXAMPLE.share(rate.share).unwrap_or_default(), rate.share.percent());
             let (tax, bill) = (tax.in_currency(self.currency), self.example());
-            let message = format!("tax {} is only {percent} percent, which is {tax} on a bill of {bill}", rate.text);
+            let message = format!("tax {} is only {percent} percent, which adds {tax} to a bill of {bill}", rate.text);
             self.problems.hint(path, message, "the value is a percentage, so write 10 for 10 percent, not 0.1");
         }
     }
@@ -225,14 +229,14 @@ impl<'c> Hints<'c> {
         {
             let cost = Money(cost).in_currency(self.currency);
             let message = format!(
-                "clause {} has no effect, because its rate is not below the list price: {units} {} of {} cost {cost} \
-                 with or without it",
+                "clause {} has no effect, because its `rate` is not below the list price: {units} {} of SKU {} cost \
+                 {cost} with or without the clause",
                 clause.id, first.unit, first.id
             );
             self.problems.hint(
                 &path.key("rate"),
                 message,
-                "lower the rate, or set may_raise: true to allow a private rate above the list price",
+                "lower the rate, or set `may_raise: true` to allow a private rate above the list price",
             );
         }
     }
@@ -246,15 +250,15 @@ impl<'c> Hints<'c> {
         let [less, more] =
             [below, above].map(|band| EXAMPLE.share(band.rate).unwrap_or_default().in_currency(self.currency));
         let message = format!(
-            "at {bound}, the discount of clause {} jumps from {before} to {after} percent of the whole amount, or from \
-             {less} to {more} off every {}",
+            "the discount of clause {} jumps from {before} to {after} percent when the total reaches {bound}, and the \
+             new percentage applies to the whole amount; the discount on every {} changes from {less} to {more}",
             clause.id,
             self.example()
         );
         self.problems.hint(
             &path.key("bands"),
             message,
-            format!("set model: graduated to apply {after} percent only to the part above {bound}"),
+            format!("set `model: graduated` to apply {after} percent only to the part above {bound}"),
         );
     }
 

@@ -32,7 +32,7 @@ impl Compiler<'_> {
         let top = DocumentPath::top().key("pro_forma");
         if document.pro_forma.len() > GROUPS_MAX {
             let message =
-                format!("pro_forma lists {} billing groups, but the limit is {GROUPS_MAX}", document.pro_forma.len());
+                format!("`pro_forma` lists {} billing groups, but the limit is {GROUPS_MAX}", document.pro_forma.len());
             self.problems.error(&top, message, "split the hierarchy into several customers");
         }
         let mut groups: BTreeMap<&GroupName, usize> = BTreeMap::new();
@@ -109,7 +109,8 @@ impl Compiler<'_> {
             (Some(text), None) => Rate(-self.markup(text, &path.key("markup")).0),
             (None, Some(text)) => self.share(text, &path.key("discount")),
             (markup, _) => {
-                let what = if markup.is_some() { "both markup and discount" } else { "neither markup nor discount" };
+                let what =
+                    if markup.is_some() { "both `markup` and `discount`" } else { "neither `markup` nor `discount`" };
                 self.problems.error(
                     path,
                     format!("rule {} has {what}", own.id),
@@ -143,7 +144,7 @@ impl Compiler<'_> {
         match parse_scaled(text, RATE_SCALE - 2) {
             Err(error) => self.problems.refuse(path, error),
             Ok(share) if !(0..=MARKUP_MAX.0).contains(&share) => {
-                let help = "write 10 to add 10 percent to the list price; to lower the price, use 'discount'";
+                let help = "write 10 to add 10 percent to the list price; to lower the price, use `discount`";
                 self.problems.error(path, format!("markup {text} is outside the range 0 to 1000"), help);
             }
             Ok(share) => return Rate(share),
@@ -197,8 +198,8 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path.index(index).key("scope"),
                     format!(
-                        "rules {} and {} of billing group {group} overlap: both can match the same line, and neither \
-                         is more specific",
+                        "rules {} and {} of billing group {group} overlap: both can match the same bill line, and \
+                         neither `scope` is more specific than the other",
                         rival.id, rule.id
                     ),
                     "make one scope more specific than the other, or change the scopes so that they do not overlap",

@@ -53,8 +53,10 @@ impl Scope {
         let mut list = |field: &'static str, texts: &PatternTexts| {
             let path = || path.key(field);
             if texts.0.len() > PATTERNS_MAX {
-                let message =
-                    format!("the scope lists {} patterns for {field}, but the limit is {PATTERNS_MAX}", texts.0.len());
+                let message = format!(
+                    "the scope lists {} patterns for `{field}`, but the limit is {PATTERNS_MAX}",
+                    texts.0.len()
+                );
                 problems.error(&path(), message, "use the wildcard * to match the same names with fewer patterns");
             }
             let mut patterns = Vec::with_capacity(texts.0.len());

@@ -76,11 +76,12 @@ impl Compiler<'_> {
         let is_checked = work.step();
         if is_checked && times(&of_line) > most && !work.is_over() {
             let message = format!(
-                "overage, percentage fees, custom lines and taxes could raise a bill to more than {TIMES_MAX} times \
-                 its usage charges, which is the limit"
+                "the contract's surcharges are too high: together, its overage charges, percentage fees, custom lines \
+                 and taxes could raise a bill above the limit of {TIMES_MAX} times its usage charges"
             );
-            let help = "list alternative percentages as the rates of one tax clause or the tiers of one fee, or narrow \
-                        the scopes so that fewer clauses overlap";
+            let help = "narrow each clause's `scope` so that fewer clauses apply to the same charge; if only one of \
+                        several percentages should apply, list them in the `rates` of one tax clause or the `tiers` of \
+                        one fee";
             self.problems.error(&DocumentPath::top().key("clauses"), message, help);
         }
     }

@@ -85,8 +85,8 @@ impl StandardContract {
             });
         let payers = text.matches(r#""payer":"$customer""#).count();
         if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() + payers {
-            let fields = "'customer' and 'effective' from the contract, and 'account', 'from', 'to', 'trial_until' and \
-                'changes' from its subscriptions";
+            let fields = "`customer` and `effective` from the contract, and `account`, `from`, `to`, `trial_until` and \
+                          `changes` from its subscriptions";
             return Err(invalid(format!("must not name a specific customer or date; remove {fields}")));
         }
         let payment_days = BillToDocument::of(&document.bill_to, &document.root).and_then(|own| own.payment_days);

@@ -25,7 +25,11 @@ impl Compiler<'_> {
                 "the contract has {} subscriptions, but the limit is {SUBSCRIPTIONS_MAX}",
                 document.subscriptions.len()
             );
-            self.problems.error(&top, message, "use one subscription with a quantity for each payer or billing group");
+            self.problems.error(
+                &top,
+                message,
+                "combine the subscriptions of each payer or billing group into one subscription with a `quantity`",
+            );
         }
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         let mut subscriptions = Vec::with_capacity(document.subscriptions.len());
@@ -54,7 +58,7 @@ impl Compiler<'_> {
                 self.problems.error(
                     path,
                     format!("subscription {own} does not identify a single subscriber"),
-                    "set only 'account', only 'payer', or 'group' together with its 'payer'",
+                    "set either `account` alone, `payer` alone, or both `group` and `payer`",
                 );
                 None
             }
@@ -65,7 +69,7 @@ impl Compiler<'_> {
                 "subscription {own} would never be active, because its start ({}) is not before its end ({to})",
                 document.from
             );
-            self.problems.error(&path.key("to"), message, "set 'to' to the day after the last active day");
+            self.problems.error(&path.key("to"), message, "set `to` to the day after the last active day");
         }
 
         // The subscription takes a plan, a quantity of a fee or one SKU.
@@ -84,13 +88,13 @@ impl Compiler<'_> {
                 if document.quantity.is_some() {
                     let message =
                         format!("subscription {own} sets a quantity for SKU {sku}, but only a fee can have a quantity");
-                    self.problems.error(&path.key("quantity"), message, "remove 'quantity'");
+                    self.problems.error(&path.key("quantity"), message, "remove `quantity`");
                 }
                 self.subscribed_sku(own, sku, path)
             }
             _ => {
-                let message = format!("subscription {own} does not name exactly one plan, fee or SKU");
-                self.problems.error(path, message, "set one of 'plan', 'fee' and 'sku'");
+                let message = format!("subscription {own} must name exactly one plan, fee or SKU");
+                self.problems.error(path, message, "set one of `plan`, `fee` and `sku`");
                 None
             }
         };
@@ -116,7 +120,7 @@ impl Compiler<'_> {
                 "subscription {own} refers to fee '{fee}', which does not exist in catalogue {}",
                 catalogue.name
             );
-            let help = "add the fee to 'fees' in the catalogue, or correct the name";
+            let help = "add the fee to `fees` in the catalogue, or correct the name";
             self.problems.error(&path, message, self.spelling.help(fee, catalogue.fee_ids(), help));
         }
         let id = SkuId::new(fee).map_err(|error| self.problems.refuse(&path, error)).ok();
@@ -127,13 +131,18 @@ impl Compiler<'_> {
     fn check_at_once(&mut self, document: &SubscriptionDocument, path: &DocumentPath) {
         let (own, path) = (&document.id, path.key("at_once"));
         let Some(id) = &document.fee else {
-            let message = format!("subscription {own} sets at_once, which applies only to a fee or a plan");
-            return self.problems.error(&path, message, "remove at_once; usage is charged on the cycle's bill");
+            let message = format!("subscription {own} sets `at_once`, which applies only to a fee or a plan");
+            return self.problems.error(&path, message, "remove `at_once`; usage is charged on the cycle's bill");
         };
         let fee = self.catalogue.and_then(|catalogue| catalogue.fee_by_id(id));
         if fee.is_some_and(|fee| fee.period != FeePeriod::Once && fee.due == FeeDue::Arrears) {
-            let message = format!("subscription {own} is billed immediately (at_once), but fee {id} is due in arrears");
-            self.problems.error(&path, message, "remove at_once, or use a fee that has in: advance or period: once");
+            let message =
+                format!("subscription {own} is billed immediately (`at_once`), but fee {id} is due in arrears");
+            self.problems.error(
+                &path,
+                message,
+                "remove `at_once`, or use a fee that has `in: advance` or `period: once`",
+            );
         }
     }
 
@@ -164,8 +173,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "subscription {own} to SKU {id} has no effect, because price {} has no minimum, flat_when_zero or \
-                     prorate_limits",
+                    "subscription {own} to SKU {id} has no effect, because price {} sets none of `minimum`, \
+                     `flat_when_zero` and `prorate_limits`",
                     price.id
                 ),
                 "add one of these settings to the price, or subscribe to a fee instead",
@@ -175,10 +184,10 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "subscription {own} cannot use SKU {id}, because the pool period of its price is not the billing \
-                     cycle"
+                    "subscription {own} cannot use SKU {id}, because the SKU's price adds up usage over a period other \
+                     than the billing cycle"
                 ),
-                "subscribe to a fee instead, or use a price whose pool has period: cycle",
+                "subscribe to a fee instead, or set `period: cycle` in the price's `pool`",
             );
         }
 
@@ -196,8 +205,8 @@ impl Compiler<'_> {
                 self.problems.error(
                     path,
                     format!(
-                        "subscription {own} is ambiguous: the price of SKU {id} has a separate pool for each {key}, \
-                         and the SKU is not limited to one {key}"
+                        "subscription {own} is ambiguous: the price of SKU {id} is computed separately for each {key}, \
+                         and the SKU can match more than one {key}"
                     ),
                     format!("use a SKU that matches exactly one {key}, or subscribe to a fee instead"),
                 );

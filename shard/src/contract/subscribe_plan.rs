@@ -29,14 +29,14 @@ impl Compiler<'_> {
         let id = &own.id;
         if id.len() > ID_BYTES_MAX || id.contains('/') {
             let help = format!(
-                "use at most {ID_BYTES_MAX} bytes and no '/', because bills number the subscription's fees as \
-                 {id:.20}/1"
+                "use at most {ID_BYTES_MAX} bytes and no '/'; bills add '/' and a number to the id to name each fee, \
+                 as in {id:.20}/1"
             );
             self.problems.error(&path.key("id"), "the id of a plan subscription is too long or contains '/'", help);
         }
         if own.quantity.is_some() {
             let message = format!("subscription {id} sets a quantity for a plan, but only a fee can have a quantity");
-            self.problems.error(&path.key("quantity"), message, "use 'seats' instead of 'quantity'");
+            self.problems.error(&path.key("quantity"), message, "use `seats` instead of `quantity`");
         }
         for (field, day) in [("from", Some(own.from)), ("to", own.to), ("trial_until", own.trial_until)] {
             day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
@@ -72,13 +72,15 @@ impl Compiler<'_> {
     pub(super) fn check_no_plan(&mut self, own: &SubscriptionDocument, path: &DocumentPath) {
         if own.seats.is_some() || own.trial_until.is_some() || !own.changes.is_empty() {
             let message = format!(
-                "subscription {} has seats, a trial or changes, which only a subscription to a plan supports",
+                "subscription {} sets `seats`, `trial_until` or `changes`, which only a subscription to a plan \
+                 supports",
                 own.id
             );
             self.problems.error(
                 path,
                 message,
-                "subscribe to a plan, or make a change by ending this subscription with 'to' and starting a new one",
+                "subscribe to a plan instead; to change a fee or SKU subscription, set `to` to end it and start a new \
+                 subscription",
             );
         }
     }
@@ -87,7 +89,8 @@ impl Compiler<'_> {
         self.check_day(id, own.from, &path.key("from"));
         if own.from < earliest {
             let message = format!(
-                "subscription {id} has a change on {}, which is before its start or previous change on {}",
+                "subscription {id} has a change dated {}, but the subscription's start or previous change is later, on \
+                 {}",
                 own.from.date(),
                 earliest.date()
             );
@@ -103,14 +106,14 @@ impl Compiler<'_> {
             (own.plan.is_some() || own.seats.is_some(), own.status == Some(SubscriptionStatus::Cancelled));
         if !switches && own.status.is_none() {
             let message = format!("the change to subscription {id} on {} is empty", own.from.date());
-            self.problems.error(path, message, "set 'plan', 'seats' or 'status'");
+            self.problems.error(path, message, "set `plan`, `seats` or `status`");
         }
         if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
-            let help = "for a cancellation, use settle: time or next; omit 'settle' for other status changes, as a \
-                        pause is always prorated by time";
+            let help = "for a cancellation, set `settle` to `time` or `next`; for any other status change, remove \
+                        `settle`, because a pause is always prorated by time";
             self.problems.error(
                 &path.key("settle"),
-                format!("this change to subscription {id} does not support the given 'settle' value"),
+                format!("this change to subscription {id} does not support the given `settle` value"),
                 help,
             );
         }
@@ -146,7 +149,11 @@ impl Compiler<'_> {
                 catalogue.name
             );
             let known = catalogue.plans().map(|own| own.name.as_str());
-            let help = self.spelling.help(plan, known, "include the plan's document, or correct the name");
+            let help = self.spelling.help(
+                plan,
+                known,
+                "include the plan's document with the catalogue, or correct the plan name",
+            );
             return self.problems.error(&path.key("plan"), message, help);
         };
         if day < first.effective && self.document.root.as_str() != super::document::ANY_CUSTOMER {
@@ -185,8 +192,10 @@ impl Compiler<'_> {
             let Ok(at @ 1..) = phases.binary_search_by_key(&change.from, |phase| phase.span.from) else { continue };
             let (before, after) = (&phases[at - 1], &phases[at]);
             let needs = match change.settle {
-                Some(Settle::Full) => "settle: full requires a plan with anchor: start",
-                Some(Settle::Difference) => "settle: difference requires both plans to have the same period and anchor",
+                Some(Settle::Full) => "`settle: full` requires a plan with `anchor: start`",
+                Some(Settle::Difference) => {
+                    "`settle: difference` requires both plans to have the same period and anchor"
+                }
                 _ => "",
             };
             if !needs.is_empty() && Some(after.settle) != change.settle {
@@ -194,7 +203,7 @@ impl Compiler<'_> {
                     "the change to subscription {id} on {day} cannot be billed as requested: {needs}, and the change \
                      must fall within a paid period"
                 );
-                self.problems.error(&path.key("settle"), message, "use settle: time or next");
+                self.problems.error(&path.key("settle"), message, "set `settle` to `time` or `next`");
             }
             self.warn_of_months(id, (before, after), (catalogue, &calendar), &path);
         }
@@ -218,15 +227,16 @@ impl Compiler<'_> {
         if let Some(meter) = meters.find_map(|(meter, _)| Some(catalogue.meter(meter)).filter(|own| !own.tells_days()))
         {
             let message = format!(
-                "subscription {id} switches plans on {}, but meter {} cannot split usage by day, so the whole cycle's \
-                 usage is charged at the prices of the cycle's last plan",
+                "subscription {id} switches plans mid-cycle on {}, but meter {} cannot split usage by day; all of that \
+                 cycle's usage is charged at the prices of the last plan in the cycle",
                 day.date(),
                 meter.id
             );
             self.problems.warning(
                 path,
                 message,
-                "to price each day's usage by that day's plan, use a sum meter with bucket: day",
+                "to charge each day's usage at the prices of that day's plan, use a meter with `aggregation: sum` and \
+                 `bucket: day`",
             );
         }
     }

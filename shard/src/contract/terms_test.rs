@@ -48,21 +48,21 @@ fn limits_with_days_of_their_own_are_prorated_within_their_cycles() {
     check(limit(json!({"prorate": "days", "from": "2020-01-05"})), &[]);
     check(
         limit(json!({"from": "2024-10-05"})),
-        &["clauses[0].prorate: clause l sets 'from' or 'to', which apply only"],
+        &["clauses[0].prorate: clause l sets `from` or `to`, which apply only"],
     );
-    check(limit(json!({"prorate": "days"})), &["clauses[0].prorate: clause l sets 'prorate' without 'from' or 'to'"]);
+    check(limit(json!({"prorate": "days"})), &["clauses[0].prorate: clause l sets `prorate` without `from` or `to`"]);
     let last = "clauses[0]: clause l would never apply, because its end";
     check(limit(json!({"prorate": "days", "from": "2024-10-05", "to": "2024-10-05"})), &[last]);
     check(limit(json!({"prorate": "days", "from": "2024-10-05", "until": "2024-10"})), &[last]);
     check(limit(json!({"prorate": "days", "to": "2024-08-05"})), &[last]);
     let fee = json!([{"id": "f", "mechanism": "percent_fee", "percent": "3", "prorate": "days", "from": "2024-10-05"}]);
-    check(fee, &["clauses[0].prorate: clause f sets 'prorate', but has no minimum to prorate"]);
+    check(fee, &["clauses[0].prorate: clause f sets `prorate`, but has no minimum to prorate"]);
 }
 
 #[test]
 fn percentages_leave_a_bill_room() {
-    let too_much = "clauses: overage, percentage fees, custom lines and taxes could raise a bill to more than 15 \
-        times its usage charges";
+    let too_much = "clauses: the contract's surcharges are too high: together, its overage charges, percentage fees, \
+                    custom lines and taxes could raise a bill above the limit of 15 times its usage charges";
     let tax = |id: usize, more: Value| {
         let mut rate = json!({"name": "t", "percent": "100"});
         rate["scope"] = more;
@@ -81,7 +81,8 @@ fn percentages_leave_a_bill_room() {
     check(json!((0..500).map(|id| tax(id, json!({"payer": format!("p{id}")}))).collect::<Vec<Value>>()), &[]);
     // Of one clause the first that matches counts.
     let rates: Vec<Value> = (0..50).map(|id| json!({"name": format!("r{id}"), "percent": "100"})).collect();
-    let unused = "clauses[0].rates[1]: tax rate r1 of clause t never applies, because the first matching rate wins";
+    let unused = "clauses[0].rates[1]: tax rate r1 of clause t never applies, because the earlier rate r0 matches \
+                  every charge";
     check(json!([{"id": "t", "mechanism": "tax", "rates": rates}]), &[unused]);
     // One after the other.
     let mut first = taxes(14);
@@ -101,15 +102,15 @@ fn commitments_on_usage_say_what_is_due() {
     check(own(json!({"amount": "100", "overage_factor": "1.5"})), &[]);
     check(own(json!({"amount": "100", "overage_factor": "1.5", "period": "contract_year", "starts": "2024-01"})), &[]);
     check(own(json!({"quantity": "100", "true_up": true, "true_up_rate": "0.02", "payer": "a"})), &[]);
-    check(own(json!({"overage_factor": "2"})), &["clauses[0]: clause u has neither amount nor quantity"]);
+    check(own(json!({"overage_factor": "2"})), &["clauses[0]: clause u has neither `amount` nor `quantity`"]);
     check(
         own(json!({"amount": "1", "quantity": "1", "true_up": true})),
-        &["clauses[0]: clause u has both amount and quantity"],
+        &["clauses[0]: clause u has both `amount` and `quantity`"],
     );
     check(own(json!({"amount": "100"})), &["clauses[0]: clause u has no effect"]);
     check(
         own(json!({"amount": "100", "overage_factor": "0.9"})),
-        &["clauses[0].overage_factor: clause u would make overage cheaper than committed usage: overage_factor 0.9 \
+        &["clauses[0].overage_factor: clause u would make overage cheaper than committed usage: `overage_factor` 0.9 \
            is below 1"],
     );
     check(
@@ -118,24 +119,24 @@ fn commitments_on_usage_say_what_is_due() {
     );
     check(
         own(json!({"amount": "100", "true_up": true, "period": "contract_year"})),
-        &["clauses[0].true_up: clause u cannot combine true_up with period: contract_year"],
+        &["clauses[0].true_up: clause u cannot combine `true_up` with `period: contract_year`"],
     );
     check(
         own(json!({"quantity": "100", "true_up": true})),
-        &["clauses[0].true_up_rate: clause u charges a true-up for unused committed units, but has no rate"],
+        &["clauses[0].true_up_rate: clause u charges for unused committed units (`true_up: true`), but has no rate"],
     );
     check(
         own(json!({"amount": "100", "true_up": true, "true_up_rate": "1"})),
-        &["clauses[0].true_up_rate: clause u sets true_up_rate, which applies only to a quantity commitment"],
+        &["clauses[0].true_up_rate: clause u sets `true_up_rate`, which applies only together with `quantity`"],
     );
     check(
         own(json!({"amount": "100", "overage_factor": "2", "payer": "a"})),
-        &["clauses[0].payer: clause u sets 'payer', but has no true-up"],
+        &["clauses[0].payer: clause u sets `payer`, but has no true-up"],
     );
     check(
         own(json!({"quantity": "10000000000000000", "true_up": true, "true_up_rate": "1000000000"})),
-        &["clauses[0].true_up_rate: the true-up of clause u is too large: 10000000000000000 units at 1000000000 each \
-           exceed"],
+        &["clauses[0].true_up_rate: the true-up of clause u is too large: 10000000000000000 units at a price of \
+           1000000000 each would cost more"],
     );
     let both = json!([{"id": "u", "mechanism": "usage_commitment", "quantity": "100", "overage_factor": "2"}]);
     check(
@@ -154,7 +155,8 @@ fn commitments_on_usage_say_what_is_due() {
     check(two("storage"), &[]);
     check(
         two("box"),
-        &["clauses: overage, percentage fees, custom lines and taxes could raise a bill to more than 15 times"],
+        &["clauses: the contract's surcharges are too high: together, its overage charges, percentage fees, custom \
+           lines and taxes could raise a bill above the limit of 15 times"],
     );
 }
 
@@ -214,11 +216,11 @@ fn percentages_and_triggers_are_checked() {
     check(percent("5%", "cross_service", json!({})), &["clauses[0].percent: '5%' is not a decimal number"]);
     check(
         percent("5", "service", json!({})),
-        &["clauses[0].scope: clause c has kind: service, but its scope selects no service"],
+        &["clauses[0].scope: clause c has `kind: service`, but its scope selects no service"],
     );
     check(
         percent("5", "attribute", json!({"service": "AmazonS3"})),
-        &["clauses[0].scope: clause c has kind: attribute, but its scope selects no attribute; add sku"],
+        &["clauses[0].scope: clause c has `kind: attribute`, but its scope selects no attribute; add `sku`"],
     );
     let trigger = |trigger: Value| json!([{"id": "c", "mechanism": "percent", "kind": "cross_service", "percent": "5", "trigger": trigger}]);
     check(
@@ -228,7 +230,7 @@ fn percentages_and_triggers_are_checked() {
     );
     check(
         trigger(json!({"scope": {}})),
-        &["clauses[0].trigger: the trigger of clause c has neither spend nor quantity; set exactly one"],
+        &["clauses[0].trigger: the trigger of clause c has neither `spend` nor `quantity`; set exactly one"],
     );
 }
 
@@ -239,10 +241,10 @@ fn spans_ids_stages_and_rates_are_checked() {
     check(
         json!([clause, {"id": "c", "mechanism": "private_rate", "scope": {}, "rate": "2"}]),
         &[
-            "clauses[0].until: clause c covers no billing cycle, because its end (2025-01) is not after its start \
+            "clauses[0].until: clause c covers no billing cycle, because `until` (2025-01) is not after `effective` \
              (2025-01)",
-            "clauses[0].rate: clause c can raise the rate of SKU storage to 1000000000, at which the most usage that \
-             meter storage accepts",
+            "clauses[0].rate: clause c sets too high a rate for SKU storage: at 1000000000 per unit, the maximum usage \
+             of meter storage",
             "clauses[1].id: clause c is declared twice, first at clauses[0]; give",
         ],
     );
@@ -250,12 +252,12 @@ fn spans_ids_stages_and_rates_are_checked() {
     off.stages = Some(vec![Stage::Usage, Stage::Rounding]);
     let found = off.check(None, None);
     assert_eq!(found.len(), 1);
-    assert!(found[0].to_string().starts_with("clauses[0]: clause c requires stage private_rates, which is missing"));
+    assert!(found[0].to_string().starts_with("clauses[0]: clause c requires stage `private_rates`, which is missing"));
     off.stages = None;
     let mut catalogue = catalogue();
     catalogue.stages = vec![Stage::Usage, Stage::Rounding];
     let found = off.check(Some(&catalogue), None);
-    assert!(found[0].to_string().contains("which is missing from the catalogue's stages"), "{found:?}");
+    assert!(found[0].to_string().contains("which is missing from the catalogue's `stages`"), "{found:?}");
     let unknown = json!({"id": "c", "mechanism": "barter"});
     assert!(serde_json::from_value::<ClauseDocument>(unknown).is_err());
     let unknown = json!({"id": "c", "mechanism": "private_rate", "scope": {}, "rate": "1", "cap": "2"});
@@ -282,18 +284,18 @@ fn what_no_clause_can_mean_is_refused() {
     one(
         rate(&gap, json!({"sku": "box"})),
         &[
-            "clauses[0].tiers[1].up_to: tier 2 of clause c ends at 10, which is not above its start at 10; list the \
-             tiers",
+            "clauses[0].tiers[1].up_to: tier 2 of clause c ends at 10, but its `up_to` must be above 10, where the \
+             tier starts; list the tiers",
             "clauses[0].tiers[2].up_to: the last tier of clause c has an upper bound, so no tier covers values above \
-             it; remove up_to",
+             it; remove `up_to`",
         ],
     );
     let mut both = rate(&tiers, json!({"sku": "box"}));
     both["rate"] = json!("1");
-    one(both, &["clauses[0]: clause c has both rate and tiers; set exactly one"]);
+    one(both, &["clauses[0]: clause c has both `rate` and `tiers`; set exactly one"]);
     one(
         json!({"mechanism": "private_rate", "scope": {}, "rate": "1", "per": "customer"}),
-        &["clauses[0].per: clause c has a single rate, but 'per' applies only to tiers; remove 'per', or replace"],
+        &["clauses[0].per: clause c has a single rate, but `per` applies only to tiers; remove `per`, or replace"],
     );
 
     // Volume discounts need valid bands; waivers need a source apart from their target.
@@ -302,30 +304,30 @@ fn what_no_clause_can_mean_is_refused() {
         json!({"mechanism": "volume", "bands": bands}),
         &[
             "clauses[0].bands[1].percent: percent 101 is above 100",
-            "clauses[0].bands[0].up_to: band 1 of clause c has no up_to, but is not the last band",
+            "clauses[0].bands[0].up_to: band 1 of clause c has no `up_to`, but is not the last band",
         ],
     );
     one(json!({"mechanism": "volume", "bands": []}), &["clauses[0].bands: clause c has 0 bands"]);
     one(
         json!({"mechanism": "waiver", "source": {"sku": "box"}, "target": {"usage_type": "Box", "region": "us-1"}}),
-        &["clauses[0].target: the source and target of waiver clause c can match the same usage; narrow"],
+        &["clauses[0].target: the `source` and `target` of waiver clause c can match the same usage; narrow"],
     );
     one(
         json!({"mechanism": "waiver", "source": {"sku": "box"}, "target": {"sku": "storage"}, "source_units": "0"}),
-        &["clauses[0].source_units: clause c sets source_units to zero; use a value above zero"],
+        &["clauses[0].source_units: clause c sets `source_units` to zero; use a value above zero"],
     );
 
     // Credits, commitments and prepayments need usable dates and amounts.
     one(
         json!({"mechanism": "credit", "amount": "5", "effective": "2025-03", "until": "2025-01"}),
-        &["clauses[0].until: clause c covers no billing cycle, because its end (2025-01) is not after its start \
+        &["clauses[0].until: clause c covers no billing cycle, because `until` (2025-01) is not after `effective` \
            (2025-03)"],
     );
     one(
         json!({"mechanism": "credit", "amount": "-5", "sharing": false}),
         &[
-            "clauses[0].sharing: no account can use the credit in clause c, because it has sharing: false and no \
-             owner; set 'account'",
+            "clauses[0].sharing: no account can use the credit in clause c, because `sharing: false` limits the credit \
+             to its owner and no owner is set; set `account`",
             "clauses[0].amount: amount -5 is below zero",
         ],
     );
@@ -349,20 +351,24 @@ fn what_no_clause_can_mean_is_refused() {
     );
 
     // Fees, custom lines and taxes must say clearly what they charge.
-    one(json!({"mechanism": "percent_fee"}), &["clauses[0]: clause c has neither percent nor tiers; set exactly one"]);
+    one(
+        json!({"mechanism": "percent_fee"}),
+        &["clauses[0]: clause c has neither `percent` nor `tiers`; set exactly one"],
+    );
     one(
         json!({"mechanism": "percent_fee", "percent": "1", "per": "account", "account": "acme"}),
-        &["clauses[0].account: clause c cannot be charged both to each account (per: account) and to one named \
-           account; remove either"],
+        &["clauses[0].account: clause c sets both `per: account`, which charges every account, and `account`, which \
+           charges only one; remove either"],
     );
     one(
         json!({"mechanism": "fee", "amount": "1000000000000", "quantity": "1001"}),
-        &["clauses[0].quantity: the fee in clause c is too large: 1001 units at 1000000000000 each exceed the limit \
-           of 1000000000000000"],
+        &["clauses[0].quantity: the fee in clause c is too large: 1001 units at a price of 1000000000000 each would \
+           cost more than the limit of 1000000000000000"],
     );
     one(
         json!({"mechanism": "custom_line", "amount": "5", "itemised": true}),
-        &["clauses[0].amount: clause c is a flat amount, but only a percentage can be itemised; remove 'itemised'"],
+        &["clauses[0].amount: clause c charges a flat `amount`, but `itemised` applies only with `percent`; remove \
+           `itemised`"],
     );
     one(
         json!({"mechanism": "custom_line", "percent": "-101"}),
@@ -388,8 +394,8 @@ fn clauses_that_hinder_each_other_are_refused() {
     let waiver = |id: &str, source: &str, target: &str| json!({"id": id, "mechanism": "waiver", "source": {"sku": source}, "target": {"sku": target}});
     check(
         json!([waiver("w1", "storage", "box"), waiver("w2", "box", "storage")]),
-        &["clauses[0]: waiver clauses w1, w2 have a circular dependency: the target of each is the source of \
-           another; remove"],
+        &["clauses[0]: waiver clauses w1, w2 have a circular dependency: each clause discounts usage (`target`) that \
+           earns the discount of another clause (`source`); remove"],
     );
     check(json!([waiver("w1", "storage", "box"), waiver("w3", "storage", "box")]), &[]);
     let percent = |id: &str, scope: &str, trigger: &str| {
@@ -398,7 +404,8 @@ fn clauses_that_hinder_each_other_are_refused() {
     };
     check(
         json!([percent("p1", "AmazonEC2", "AmazonS3"), percent("p2", "AmazonS3", "AmazonEC2")]),
-        &["clauses[0]: clauses p1, p2 have spend triggers that depend on each other: the discount that applies first"],
+        &["clauses[0]: clauses p1, p2 have spend triggers that depend on each other; the first discount lowers the \
+           spend"],
     );
     // Only a warning.
     let waiting = document(json!([percent("p1", "AmazonEC2", "AmazonS3"), percent("p2", "AmazonS3", "AmazonEC2")]));
@@ -415,7 +422,7 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
     // The clause converts from the catalogue's currency into another.
     one(
         currency("EUR", "USD", good.clone()),
-        &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; set from: USD"],
+        &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; set `from: USD`"],
     );
     one(currency("USD", "USD", good.clone()), &["clauses[0].to: clause c converts USD to itself; remove the clause"]);
 
@@ -437,9 +444,10 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
             json!([{"effective": "2024-09-02", "rate": "0"}, {"effective": "2024-09-02", "rate": "1"}]),
         ),
         &[
-            "clauses[0].rates[0].rate: clause c has an invalid exchange rate of 0; give the value of one USD in EUR",
-            "clauses[0].rates[1].effective: the exchange rate dated 2024-09-02T00:00:00Z is not later than the \
-             previous rate",
+            "clauses[0].rates[0].rate: clause c has an invalid exchange rate of 0; set `rate` to the value of one USD \
+             in EUR",
+            "clauses[0].rates[1].effective: the exchange rate dated 2024-09-02T00:00:00Z is out of order: its date \
+             must be later than the date of the previous rate",
         ],
     );
 
@@ -478,8 +486,8 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     check(
         rules(json!([{"id": "x", "markup": "10", "discount": "5"}, {"id": "y", "scope": s3}])),
         &[
-            "pro_forma[0].rules[0]: rule x has both markup and discount; set exactly one of them",
-            "pro_forma[0].rules[1]: rule y has neither markup nor discount; set exactly one of them",
+            "pro_forma[0].rules[0]: rule x has both `markup` and `discount`; set exactly one of them",
+            "pro_forma[0].rules[1]: rule y has neither `markup` nor `discount`; set exactly one of them",
         ],
     );
     check(
@@ -496,8 +504,10 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
         rules(
             json!([{"id": "x", "markup": "1", "scope": s3}, {"id": "y", "discount": "1", "scope": {"service": "Amazon*"}}]),
         ),
-        &["pro_forma[0].rules[1].scope: rules x and y of billing group red overlap: both can match the same line, \
-           and neither is more specific"],
+        &[
+            "pro_forma[0].rules[1].scope: rules x and y of billing group red overlap: both can match the same bill \
+             line, and neither `scope` is more specific",
+        ],
     );
     check(
         json!([{"group": "red", "account": "a"}, {"group": "red", "account": "b"}]),
@@ -506,7 +516,7 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
 
     check(
         json!([{"group": "red", "account": "a", "lines": [{"id": "l"}]}]),
-        &["pro_forma[0].lines[0]: clause l has neither amount nor percent; set exactly one of them"],
+        &["pro_forma[0].lines[0]: clause l has neither `amount` nor `percent`; set exactly one of them"],
     );
 }
 
@@ -516,9 +526,9 @@ fn what_is_waived_by_the_hour_is_counted_by_the_hour() {
     check(
         json!([waiver]),
         &[
-            "clauses[0].source: clause w has period: hour, but meter storage does not store hourly sums; use a sum \
-             meter",
-            "clauses[0].target: clause w has period: hour, but meter box does not store hourly sums",
+            "clauses[0].source: clause w has `period: hour`, but meter storage does not store hourly sums; use a meter \
+             with `aggregation: sum`",
+            "clauses[0].target: clause w has `period: hour`, but meter box does not store hourly sums",
         ],
     );
 }
@@ -572,29 +582,30 @@ fn ladders_of_a_contract_year_are_checked() {
     one(json!({"tiers": tiers, "period": "contract_year", "starts": "2024-01", "until": "2044-01"}), &[]);
     one(
         json!({"tiers": tiers, "period": "contract_year", "starts": "2024-10"}),
-        &["clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
-           in 2024-09; set 'starts'"],
+        &[
+            "clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
+             in 2024-09; set `starts`",
+        ],
     );
     one(
         json!({"tiers": tiers, "starts": "2024-01"}),
-        &["clauses[0].starts: clause c sets 'starts' for contract years, but its period is the billing cycle; set \
-           period"],
+        &["clauses[0].starts: clause c sets `starts`, which applies only with `period: contract_year`; set `period: \
+           contract_year`"],
     );
     one(
         json!({"tiers": tiers, "period": "contract_year", "until": "2045-01"}),
-        &["clauses[0].until: clause c exceeds the limit of 20 contract years: 'until' is 2045-01, but can be 2044-09 \
-           at the latest; end"],
+        &[
+            "clauses[0].until: clause c exceeds the limit of 20 contract years: `until` is 2045-01, but must be \
+             2044-09 or earlier; end",
+        ],
     );
     one(
         json!({"rate": "1", "period": "contract_year"}),
-        &["clauses[0].period: clause c has a single rate, but 'period' applies only to tiers; remove 'period', or \
+        &["clauses[0].period: clause c has a single rate, but `period` applies only to tiers; remove `period`, or \
            replace"],
     );
     let bands = json!([{"id": "c", "mechanism": "volume", "bands": [{"percent": "1"}], "starts": "2024-01"}]);
-    check(
-        bands,
-        &["clauses[0].starts: clause c sets 'starts' for contract years, but its period is the billing cycle"],
-    );
+    check(bands, &["clauses[0].starts: clause c sets `starts`, which applies only with `period: contract_year`"]);
     // After the last year it is over, whatever the document says.
     let open =
         document(json!([{"id": "c", "mechanism": "volume", "bands": [{"percent": "1"}], "period": "contract_year"}]));

@@ -90,8 +90,8 @@ impl Compiler<'_> {
                 && let Some(unused) = own.rates.get(all + 1)
             {
                 let message = format!(
-                    "tax rate {} of clause {} never applies, because the first matching rate wins and the earlier rate \
-                     {} matches every charge",
+                    "tax rate {} of clause {} never applies, because the earlier rate {} matches every charge and only \
+                     the first matching rate is used",
                     unused.name,
                     clause.id(),
                     own.rates[all].name
@@ -113,7 +113,7 @@ impl Compiler<'_> {
             let help = self.spelling.help(
                 group,
                 others,
-                "set the same exclusive_group on all mutually exclusive clauses, or remove it",
+                "set the same `exclusive_group` on all mutually exclusive clauses, or remove it",
             );
             self.problems.warning(&top.key("clauses").index(members[0]).key("exclusive_group"), message, help);
         }
@@ -198,11 +198,15 @@ impl Compiler<'_> {
     fn warn_of_members(&mut self, whose: &str, document: &ScopeDocument, scope: &Scope, path: &DocumentPath) {
         let Some((hierarchy, known)) = self.hierarchy.zip(self.known.as_ref()) else { return };
         let lists = [("account", &document.account), ("group", &document.group), ("payer", &document.payer)];
-        let unknown =
-            self.unknown_in(lists, path, "correct the name; it has no effect until the hierarchy has a match");
+        let unknown = self.unknown_in(
+            lists,
+            path,
+            "correct the name; the name selects nothing until the hierarchy has a matching account, group or payer",
+        );
         if unknown.is_empty() && !has_members(scope, hierarchy, self.document, &known.work) {
             let message = format!(
-                "{whose} selects a combination of account, group and payer that no account in hierarchy '{}' has",
+                "{whose} matches no account in hierarchy '{}', because no account has that combination of `account`, \
+                 `group` and `payer`",
                 hierarchy.root
             );
             self.problems.warning(path, message, "check each account's billing group and payer");

@@ -100,7 +100,8 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
         json!({"account": ["a", "team-*"], "payer": ["globx"]}),
         &[
             "clauses[0].scope.account[1]: clause c refers to account 'team-*', which does not match anything in \
-             hierarchy 'acme'; correct the name; it has no effect until the hierarchy has a match",
+             hierarchy 'acme'; correct the name; the name selects nothing until the hierarchy has a matching account, \
+             group or payer",
             "clauses[0].scope.payer: clause c refers to payer 'globx', which does not match anything in hierarchy \
              'acme'; did you mean 'globex'?",
         ],
@@ -109,13 +110,16 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
     check_scope(
         json!({"group": "spare"}),
         &["clauses[0].scope.group: clause c refers to group 'spare', which does not match anything in hierarchy \
-           'acme'; correct the name; it has no effect until the hierarchy has a match"],
+           'acme'; correct the name; the name selects nothing until the hierarchy has a matching account, group or \
+           payer"],
     );
     check_scope(json!({"group": "research", "payer": "globex"}), &[]);
     check_scope(
         json!({"account": "b", "payer": "globex"}),
-        &["clauses[0].scope: clause c selects a combination of account, group and payer that no account in hierarchy \
-           'acme' has; check each account's billing group and payer"],
+        &[
+            "clauses[0].scope: clause c matches no account in hierarchy 'acme', because no account has that \
+             combination of `account`, `group` and `payer`; check each account's billing group and payer",
+        ],
     );
 }
 
@@ -167,8 +171,9 @@ fn clauses_whose_turn_never_comes_are_told() {
         &[
             "clauses[2].effective: clause late never applies, because it starts (2027-01) after the contract ends; \
              start it earlier, or remove it",
-            "clauses[3].rates[1]: tax rate reduced of clause vat never applies, because the first matching rate wins \
-             and the earlier rate VAT matches every charge; move the rate without a scope to the end of the list",
+            "clauses[3].rates[1]: tax rate reduced of clause vat never applies, because the earlier rate VAT matches \
+             every charge and only the first matching rate is used; move the rate without a scope to the end of the \
+             list",
             "clauses[1].exclusive_group: clause two is the only clause in exclusive group raets, so the group has no \
              effect; did you mean 'rates'?",
             "clauses[0].exclusive_group: clause one is the only clause in exclusive group rates, so the group has no \

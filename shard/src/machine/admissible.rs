@@ -68,8 +68,8 @@ fn check_enrolments(commands: &[Command]) -> Result<(), Refusal> {
     let customers: usize = all.clone().map(|own| own.customers.len()).sum();
     if all.clone().count() > ENROLMENTS_MAX || customers > ENROLLED_MAX {
         let detail = format!(
-            "one log entry can import at most {ENROLLED_MAX} customers with at most {ENROLMENTS_MAX} different sets of \
-             billing settings; split the import into several requests"
+            "the import is too large: one request can have at most {ENROLLED_MAX} customers and {ENROLMENTS_MAX} \
+             different combinations of billing settings; split the import into several requests"
         );
         return Err(Refusal::new(Reason::LimitReached, detail));
     }

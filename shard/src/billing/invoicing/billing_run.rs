@@ -86,8 +86,8 @@ impl Cycles {
         }
         if self.off_cycle.len() >= OFF_CYCLE_MAX {
             let detail = format!(
-                "the customer has reached the limit of {OFF_CYCLE_MAX} off-cycle bills in recent cycles; more can be \
-                 issued after later cycles are closed"
+                "the customer has reached the limit of {OFF_CYCLE_MAX} off-cycle bills, such as interim bills and \
+                 corrections, in its recent cycles; try again after more cycles have been closed"
             );
             return refuse(Reason::LimitReached, detail);
         }

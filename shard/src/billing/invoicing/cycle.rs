@@ -480,7 +480,8 @@ impl Cycles {
         let CycleBills { cycle, bills, postings, archive } = *billed;
         check_bills(cycle, bills)?;
         let Some(cut) = self.find(cycle) else {
-            let detail = format!("cycle {cycle} has no cutoff yet and cannot be billed; close the cycle first");
+            let detail =
+                format!("cycle {cycle} cannot be billed, because its close has not started; close the cycle first");
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         };
         if let Phase::Issued { bills: issued, archive: known } = &cut.phase {

@@ -33,8 +33,8 @@ impl Session<'_> {
         if self.payer.payments.len() >= TRANSFERS_MAX {
             let next = "record the payment with 'payments receive --bank', then match the bank entry with --payment";
             let detail = format!(
-                "payer '{}' has reached the limit of {TRANSFERS_MAX} payments for booking transfers from statements; \
-                 {next}",
+                "the bank transfer cannot be booked, because payer '{}' has reached the limit of {TRANSFERS_MAX} \
+                 payments; {next}",
                 self.around.name
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
@@ -64,13 +64,14 @@ impl Session<'_> {
         let payment = &self.payer.payments[at];
         if payment.is_undone() {
             let detail = format!(
-                "payment {id} was reversed when the match of its bank entry was undone; specify the payer with \
-                 --customer"
+                "payment {id} was reversed when its bank entry was unmatched; match the entry to the payer with \
+                 --customer instead"
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if payment.route != Route::Bank {
-            let next = "match a provider's payout with --provider, or a cash deposit with --other";
+            let next = "use --provider if the bank entry is a payout from the payment provider, or --other if it is a \
+                        cash deposit";
             return Err(invalid(format!("payment {id} was not made through the bank; {next}")));
         }
         let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };

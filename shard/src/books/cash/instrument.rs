@@ -121,21 +121,24 @@ impl BankAccount {
         let country = &self.iban[..2];
         if !EEA.contains(country) && !SEPA_BEYOND_EEA.contains(country) {
             return Err(format!(
-                "bank accounts in {country} are outside SEPA; transfers from such an account are booked without a \
-                 payment method"
+                "bank accounts in {country} are outside SEPA and cannot be added as a payment method; transfers from \
+                 such an account can still be booked"
             ));
         }
 
         let Some((id, signed)) = &self.mandate else { return Ok(()) };
         if !EEA.contains(country) {
-            let next = "add a card, or add the account without a mandate for transfers only";
+            let next = "add a card instead, or add the bank account without a mandate and use it only for transfers";
             return Err(format!(
                 "a direct debit in {country} requires the holder's address, which Reckoner does not store; {next}"
             ));
         }
         let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);
         if !(1..=35).contains(&id.len()) || !id.bytes().all(is_sepa) {
-            return Err(format!("'{id:.40}' is not a valid mandate id; use 1 to 35 letters, digits and /-?:().,'+"));
+            return Err(format!(
+                "'{id:.40}' is not a valid mandate id; use 1 to 35 characters, which can be letters, digits or any of \
+                 /-?:().,'+"
+            ));
         }
         if id.split('/').any(str::is_empty) {
             return Err(format!(

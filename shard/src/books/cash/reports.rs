@@ -43,7 +43,8 @@ impl Session<'_> {
 
         // A bank's charge comes with its statement alone, or the clearing account would keep the difference.
         if notice.fee.is_some() && payment.route == Route::Bank {
-            let next = "report the payment without a fee, and match a bank entry that is only a fee with --other";
+            let next = "report the payment without --fee; if the fee is a separate bank entry, match it with 'bank \
+                        place --other'";
             return Err(invalid(format!(
                 "the fees of payment {id} are taken from bank statements and cannot be reported manually; {next}"
             )));
@@ -57,7 +58,7 @@ impl Session<'_> {
         let is_charged_back = payment.is_charged_back() && !payment.is_confirmed(NoticeKind::is_return);
         match (&payment.failure, payment.other_reason(notice)) {
             (Some((known, _)), Some(class)) if payment.is_failure_confirmed() && class != *known => {
-                let (known, next) = (known.word(), "report the payment without a code, or leave it unchanged");
+                let (known, next) = (known.word(), "report the payment without --code, or leave it unchanged");
                 let detail = format!(
                     "the bank or the payment provider already reported why payment {id} failed: {known}; {next}"
                 );
@@ -80,9 +81,11 @@ impl Session<'_> {
         let steps = payment.notes.iter_mut().filter(|own| matches!(own.outcome, NoticeKind::Dispute(_)));
         let steps: Vec<&mut OutcomeNote> = steps.collect();
         let Some(fee) = fee.filter(|_| !steps.is_empty()) else {
-            let rule = "only the payment provider can report a dispute, and the outcome `disputed` only corrects the \
-                        dispute fee";
-            return Err(invalid(format!("{rule}; specify a fee and a payment that 'payers show' lists as disputed")));
+            let rule = "the outcome `disputed` only corrects the fee of a dispute that the payment provider has \
+                        already reported";
+            return Err(invalid(format!(
+                "{rule}; specify --fee, and choose a payment that 'payers show' lists as disputed"
+            )));
         };
 
         let before = total(steps.iter().filter_map(|own| own.fee));
@@ -104,8 +107,8 @@ impl Session<'_> {
         if stands_at(state, notice.outcome) || (state != PaymentState::Sending && self.hear(at, notice)) {
             return Ok(());
         }
-        let next = "only a payment that was sent can be reported as received or refused, and only a received payment \
-                    as returned";
+        let next = "a payment can be reported as `received` or `refused` only after it was sent, and as `returned` \
+                    only after it was received";
         Err(Refusal::new(Reason::VersionConflict, format!("payment {id} has the status {}; {next}", state.word())))
     }
 
@@ -141,7 +144,7 @@ impl Session<'_> {
                     .to_owned()
             }
             _ if payment.is_undone() => {
-                "was reversed when the match of its bank entry was undone; match that entry again".to_owned()
+                "was reversed when its bank entry was unmatched; match that entry again".to_owned()
             }
             (PaymentState::Returned, None) => {
                 self.drop_notes(at, |own| own.outcome.is_return());

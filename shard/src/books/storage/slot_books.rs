@@ -224,9 +224,13 @@ impl SlotBooks {
         let entry = self.entry(id)?;
         let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("bank entry {id} {what}")));
         match (&entry.placement, entry.stage) {
-            (_, EntryStage::Undoing) => return refuse("has an unfinished undo; run 'bank place --undo' again".into()),
+            (_, EntryStage::Undoing) => {
+                return refuse("is only partly unmatched; run 'bank place --undo' again".into());
+            }
             (_, EntryStage::Undone) if !by_hand => {
-                return refuse("had its match undone and can only be matched manually; use 'bank place'".into());
+                return refuse(
+                    "was unmatched with --undo, so it is not matched automatically; match it with 'bank place'".into(),
+                );
             }
             (known, stage) if known.as_ref() == placement => {
                 return Ok(placement.is_some() && stage != EntryStage::Finished);
@@ -238,7 +242,8 @@ impl SlotBooks {
             }
             (Some(known), _) if placement.is_some() => {
                 return refuse(format!(
-                    "has an unfinished match to {known}; repeat that match to finish it, then undo it if it is wrong"
+                    "is only partly matched to {known}; run the same 'bank place' command again to finish the match, \
+                     then undo the match if it is wrong"
                 ));
             }
             _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
@@ -273,16 +278,17 @@ impl SlotBooks {
         match (step, entry.stage) {
             _ if entry.placement.as_ref() != Some(of) => return Ok(false),
             (UndoStep::Begin, EntryStage::Importing | EntryStage::Open | EntryStage::Undone) => {
-                let detail =
-                    format!("bank entry {id} has an unfinished match to {of}; repeat that match to finish it first");
+                let detail = format!(
+                    "bank entry {id} is only partly matched to {of}; run the same 'bank place' command again to finish \
+                     the match before you undo it"
+                );
                 return Err(Refusal::new(Reason::InUse, detail));
             }
 
             // Its payers may have forgotten what they would have to take back.
             (UndoStep::Begin, EntryStage::Finished) if entry.day.plus(MEMORY_DAYS - 2) < Day::of(now) => {
                 return Err(invalid(format!(
-                    "bank entry {id} dated {} is too old for its match to be undone; book a reversing transaction \
-                     instead",
+                    "bank entry {id} dated {} is too old to be unmatched; book a reversing transaction instead",
                     entry.day
                 )));
             }

@@ -126,8 +126,10 @@ impl SubscriptionRequest {
                 known.changes.insert(known.changes.partition_point(|own| own.from <= day), change.clone());
             }
             (SubscriptionRequest::End(..), Some(known)) if day <= known.from => {
-                let (began, next) =
-                    (known.from.date(), "use --from with a later day, and issue a credit note for its charges");
+                let (began, next) = (
+                    known.from.date(),
+                    "set --from to a later day, and issue a credit note to cancel the subscription's charges",
+                );
                 let detail = format!("subscription {id} starts on {began} and must last at least one day; {next}");
                 return Err(Refusal::new(Reason::InvalidValue, detail));
             }
@@ -186,15 +188,15 @@ pub(super) fn check_plans(
             || timeline(plan, &known.span, &catalogue, calendar).last().is_some_and(|last| last.span.end() >= start);
         if same.is_none() && runs() {
             return refuse(format!(
-                "subscription {id} is still active but is missing from this contract; copy it from 'subscriptions list \
-                 --yaml', and cancel it if you want to end it"
+                "subscription {id} is still active but is missing from this contract; copy it into the contract from \
+                 the output of 'subscriptions list --yaml', and then cancel it if it should end"
             ));
         }
         let is_older = |own: &[_]| own.len() < plan.changes.len() && plan.changes.starts_with(own);
         if same.is_some_and(|(own, same)| is_older(&same.changes) || own.span.to.is_none() && known.span.to.is_some()) {
             return refuse(format!(
-                "this contract omits the latest changes to subscription {id}; copy the subscription from \
-                 'subscriptions list --yaml'"
+                "this contract omits the latest changes to subscription {id}; copy the current subscription into the \
+                 contract from the output of 'subscriptions list --yaml'"
             ));
         }
     }
@@ -209,7 +211,7 @@ pub(super) fn check_plans(
         if let Some(day) = differs.filter(|day| *day < start && effective > row.cycles.first) {
             return refuse(format!(
                 "subscription {id} cannot be changed as of {}, because cycles before {effective} are closed or use \
-                 another contract version; the earliest possible day is {}",
+                 another contract version; date the change {} or later",
                 day.date(),
                 start.date()
             ));
@@ -245,8 +247,8 @@ fn check_day(
     if calendar.cycle_of(day) < effective {
         let (day, earliest) = (day.date(), calendar.start(effective).date());
         let detail = format!(
-            "subscription {id} cannot change on {day}, because that day's cycle is closed or is not covered by the \
-             latest contract version; the earliest possible day is {earliest}"
+            "subscription {id} cannot change on {day}, because that day is in a closed cycle or before the latest \
+             contract version starts; the earliest possible day is {earliest}"
         );
         return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
     }

@@ -103,8 +103,8 @@ impl State {
     ) -> Result<(), Refusal> {
         if known.is_empty() && self.catalogues.len() >= CATALOGUES_MAX || known.len() >= CATALOGUE_VERSIONS_MAX {
             let detail = format!(
-                "catalogue limit reached: {} catalogues and {} versions of '{name}' exist, and the limits are \
-                 {CATALOGUES_MAX} catalogues and {CATALOGUE_VERSIONS_MAX} versions of each",
+                "catalogue limit reached: there are {} catalogues (limit {CATALOGUES_MAX}), and catalogue '{name}' has \
+                 {} versions (limit {CATALOGUE_VERSIONS_MAX})",
                 self.catalogues.len(),
                 known.len()
             );
@@ -130,7 +130,8 @@ impl State {
 
         if known.is_empty() && !version.not_for.is_empty() {
             let detail = format!(
-                "catalogue '{name}' has no previous version for the customers in not_for to stay on; remove not_for"
+                "`not_for` keeps customers on the previous version, but this is the first version of catalogue \
+                 '{name}'; remove `not_for`"
             );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
@@ -141,9 +142,9 @@ impl State {
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
             let detail = format!(
-                "a new version of catalogue '{name}' cannot take effect in {}, because cycles before {earliest} are \
-                 closed for {} customers: {}; the earliest possible cycle is {earliest}, unless you list these \
-                 customers in not_for to keep them on the previous version",
+                "a new version of catalogue '{name}' cannot take effect in {}, because that cycle is already closed \
+                 for {} customers: {}; the earliest possible cycle is {earliest}, unless you list these customers in \
+                 `not_for` to keep them on the previous version",
                 version.effective,
                 roots.len(),
                 listed(&roots)
@@ -189,9 +190,9 @@ impl State {
         }
         let lost = DEFAULT_ORDER.iter().filter(|stage| bits_of([*stage]) & lost != 0).map(|stage| stage.name());
         let detail = format!(
-            "this version of catalogue '{name}' omits the stages [{}], which the contracts of {} customers need: {}; \
-             add the stages to the catalogue or to those contracts, or list the customers in not_for to keep them on \
-             the previous version",
+            "this version of catalogue '{name}' omits the stages [{}], but the contracts of {} customers need them: \
+             {}; add them to `stages` in the catalogue or in those contracts, or list the customers in `not_for` to \
+             keep them on the previous version",
             lost.collect::<Vec<_>>().join(", "),
             roots.len(),
             listed(&roots)
@@ -244,8 +245,8 @@ fn listed(names: &[&str]) -> String {
 fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Catalogue) -> Result<(), Refusal> {
     if catalogue.name != *name || catalogue.effective != version.effective || catalogue.hash != version.hash {
         let detail = format!(
-            "the uploaded file is catalogue '{}' effective {}, but the command names catalogue '{name}' effective {}; \
-             upload the matching file",
+            "the uploaded file is catalogue '{}' effective from {}, but the request is for catalogue '{name}' \
+             effective from {}; upload the matching file",
             catalogue.name, catalogue.effective, version.effective
         );
         return Err(Refusal::new(Reason::InvalidDocument, detail));
@@ -266,8 +267,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     }
     if let Some(fee) = before.fee_ids().find(|fee| !before.is_same_fee(next, fee)) {
         return conflict(format!(
-            "fee {fee} is missing from this version or has a different period; keep the fee and its period because \
-             contracts may subscribe to it, and set its amount to 0 to stop charging it"
+            "fee {fee} is missing from this version or has a different `period`, but contracts may subscribe to it; \
+             keep the fee with the same `period`, and set its `amount` to 0 if you want to stop charging it"
         ));
     }
 
@@ -279,8 +280,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();
     if let Some(meter) = next.meters().iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
         return conflict(format!(
-            "meter {} is new, so the customers in not_for would not have it; first add the meter in a version that \
-             applies to all customers",
+            "meter {} cannot be added in a version that excludes customers with `not_for`; first add the meter in a \
+             version that applies to all customers",
             meter.id
         ));
     }

@@ -334,7 +334,8 @@ pub(super) fn catalogue_number(live: &mut LiveSlot, name: &CatalogueName) -> u16
 /// Whether the slot has room for another hierarchy.
 pub(super) fn check_root_room(live: &LiveSlot) -> Result<(), Refusal> {
     if live.data.roots.len() >= Meta::ROOTS_MAX {
-        let detail = format!("the customer's slot has reached the limit of {} hierarchies", Meta::ROOTS_MAX);
+        let detail =
+            format!("the customer's slot (data partition) has reached the limit of {} hierarchies", Meta::ROOTS_MAX);
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     Ok(())
@@ -441,7 +442,8 @@ pub(in crate::machine) fn check_member_room(live: &LiveSlot, root: u32, hierarch
     let is_new = |account: &&Account| series.member_in(index, account.id.as_str(), root).is_none();
     if accounts.len() > room && accounts.iter().filter(is_new).count() > room {
         let detail = format!(
-            "the slot of customer '{}' would exceed the limit of {MEMBERS_PER_SLOT_MAX} accounts; split the hierarchy",
+            "the slot (data partition) of customer '{}' would exceed the limit of {MEMBERS_PER_SLOT_MAX} accounts; \
+             split the hierarchy",
             hierarchy.root
         );
         return Err(Refusal::new(Reason::LimitReached, detail));

@@ -60,17 +60,17 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
         let goes_on = in_force.get(&clause.id).and_then(|same| running_year(same, next));
         if let Some(other) = goes_on.filter(|other| *other != begins) {
             return refuse(format!(
-                "clause {} is in a contract year that started in {begins}, but this version would change that start to \
-                 {other}; set `starts: {begins}` in the clause to continue the year, or give the clause a new id to \
-                 start a new year",
+                "this version would move the start of the current contract year of clause {} from {begins} to {other}; \
+                 set `starts: {begins}` in the clause to continue the year, or give the clause a new `id` to start a \
+                 new year",
                 clause.id
             ));
         }
         if goes_on.is_none() && matches!(clause.mechanism, Mechanism::Commitment(_)) {
             return refuse(format!(
-                "commitment {} cannot be removed, because its contract year is still running in {next}; keep it in the \
-                 new version, and either set `until: {}` to end it and charge any shortfall on the bill for {next}, or \
-                 set the year's amount to 0",
+                "commitment {} cannot be removed, because its contract year is still running in {next}; keep the \
+                 clause in the new version. To end the commitment, set `until: {}`, which charges any shortfall on the \
+                 bill for {next}, or set the year's amount in `years` to 0",
                 clause.id,
                 next.next()
             ));
@@ -107,9 +107,9 @@ fn check_price_years(
         return Ok(());
     }
     refuse(format!(
-        "price {} has an annual minimum, and the contract year that started in {begins} is still running in \
-         {effective}; set `starts: {begins}` to continue that year, or end the previous contract version with `until: \
-         {effective}`",
+        "this contract version would interrupt the contract year that started in {begins}, leaving the annual minimum \
+         of price {} unbilled; set `starts: {begins}` to continue that year, or end the previous contract version with \
+         `until: {effective}`",
         price.id
     ))
 }
@@ -142,8 +142,8 @@ fn check_subscriptions(
         let known = known.get(&own.id);
         if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, (start, calendar))) {
             return refuse(format!(
-                "subscription {} cannot change its `from`, `fee` or `quantity` in the middle of a period of fee {fee}; \
-                 end it with `to: {}`, and start a subscription with a new id on that day",
+                "subscription {} cannot change its `from`, `fee` or `quantity` partway through a billing period of fee \
+                 {fee}; end the subscription with `to: {}`, and start a subscription with a new `id` on that day",
                 own.id,
                 start.date()
             ));
@@ -155,8 +155,8 @@ fn check_subscriptions(
         let SubscribedItem::Fee(fee, _) = &lost.what else { continue };
         if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar)) {
             return refuse(format!(
-                "subscription {} cannot be removed in the middle of a period of fee {fee}; keep it in the new version, \
-                 and set `to: {}` if you want to end it on that day",
+                "subscription {} cannot be removed partway through a billing period of fee {fee}; keep the \
+                 subscription in the new version, and set `to: {}` if you want to end it on that day",
                 lost.id,
                 start.date()
             ));
@@ -183,9 +183,8 @@ fn check_subscriptions(
         // The first that changes anything ends it, so that only those that change nothing are many.
         if index * months > COMPARED_MONTHS_MAX {
             return refuse(format!(
-                "more than {index} subscriptions have backdated changes that must each be checked against {months} \
-                 months of bills, which exceeds the limit of {COMPARED_MONTHS_MAX} subscription-months; start these \
-                 subscriptions on {}",
+                "too many subscriptions are backdated: checking more than {index} subscriptions against {months} \
+                 months of bills exceeds the limit of {COMPARED_MONTHS_MAX} checks; start these subscriptions on {}",
                 start.date()
             ));
         }
@@ -206,9 +205,10 @@ fn check_subscriptions(
         let change = change.unwrap_or_default();
         if !change.is_zero() {
             return refuse(format!(
-                "subscription {} would change the charges of cycles before {effective} by {change} at current prices, \
-                 but those cycles are closed or use another contract version; start or end the subscription on {} or \
-                 later, and add a `custom_line` clause for the amount due at the earlier prices",
+                "subscription {} cannot be backdated, because cycles before {effective} are closed or use another \
+                 contract version; start or end the subscription on {} or later, and bill the difference with a \
+                 `custom_line` clause. The difference is {change} at current prices, so adjust it if prices have \
+                 changed",
                 own.id,
                 start.date()
             ));
@@ -268,8 +268,8 @@ pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Opti
     let bytes: usize = governing.iter().map(|version| version.document.len()).sum();
     if bytes > GOVERNING_BYTES_MAX {
         let detail = format!(
-            "{} contract versions of customer '{}' apply to open cycles and total {bytes} bytes, but the limit is \
-             {GOVERNING_BYTES_MAX}; close some cycles first",
+            "the {} contract versions that apply to the open cycles of customer '{}' are too large: they total {bytes} \
+             bytes, but the limit is {GOVERNING_BYTES_MAX}; close some cycles first",
             governing.len(),
             row.hierarchy.root
         );
@@ -284,8 +284,9 @@ pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Opti
     }
     if names.len() > BALANCES_MAX {
         let detail = format!(
-            "the contract of customer '{}' would exceed the limit of {BALANCES_MAX} balances with its {} payers; merge \
-             some clauses, or let all payers share each clause's balance",
+            "the contract of customer '{}' would exceed the limit of {BALANCES_MAX} balances (running totals of \
+             clauses) for its {} payers; merge some clauses, or set `per: customer` so that all payers share one \
+             balance",
             row.hierarchy.root,
             payers.len()
         );

@@ -36,8 +36,8 @@ impl View {
             Status::Closing => self.packed(root, cycle),
             status => {
                 let detail = format!(
-                    "cannot archive the usage of cycle {cycle} of customer '{root}': the cycle's status is {status:?}, \
-                     and usage is archived only while a cycle is closing"
+                    "cannot archive the usage of customer '{root}' for cycle {cycle}, because the cycle's status is \
+                     {status:?}; usage is archived only while a cycle is closing"
                 );
                 Err(Refusal::new(Reason::CycleNotOpen, detail))
             }
@@ -52,8 +52,8 @@ impl View {
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let open = row.cycles.open;
             let detail = format!(
-                "the usage of cycle {cycle} of customer '{root}' is not in memory; usage is in memory for cycle {open} \
-                 and the cycle after it"
+                "the usage of customer '{root}' for cycle {cycle} is not in memory; request cycle {open} or the cycle \
+                 after it"
             );
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         }

@@ -166,7 +166,8 @@ fn not_cut_alone(billed: &BilledRoot) -> Refusal {
     Refusal::new(
         Reason::CycleNotOpen,
         format!(
-            "'{}' is a plain customer and can be billed only together with the other plain customers of its slot",
+            "customer '{}' cannot be billed separately, because it is a plain customer (a single account on shared \
+             terms); all plain customers of a slot are billed together",
             billed.root
         ),
     )

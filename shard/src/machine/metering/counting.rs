@@ -201,7 +201,7 @@ pub(super) fn check_taken(meter: &MeterRow, counted: i128, quantity: i128) -> Re
     let scale = if matches!(meter.aggregation, Aggregation::Unique) { 0 } else { meter.scale };
     let [has, takes] = [counted, quantity.saturating_neg()].map(|value| print_scaled(value, scale));
     let detail = format!(
-        "the correction subtracts {takes} from a counter of meter {} that holds only {has}; subtract at most that \
+        "the correction subtracts {takes}, but the usage counted by meter {} is only {has}; subtract at most that \
          amount",
         meter.id
     );
@@ -231,8 +231,8 @@ pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) 
     }
     if ordinal > open + CYCLES_AHEAD_MAX {
         let detail = format!(
-            "the usage time {start} is more than {CYCLES_AHEAD_MAX} cycles after {}, the oldest open cycle of customer \
-             '{root}'; close that cycle first",
+            "the usage time {start} is more than {CYCLES_AHEAD_MAX} cycles after the oldest open cycle of customer \
+             '{root}'; close cycle {} first",
             row.open()
         );
         return Err(Refusal::new(Reason::TooFarAhead, detail));
@@ -283,7 +283,7 @@ fn count_spread(
             Reason::UnknownAccount if part.at > record.start => {
                 let next = "split the record in two at that time";
                 let detail = format!(
-                    "the record covers {} to {end}, but its account leaves the hierarchy at {}",
+                    "the record covers the time from {} to {end}, but its account leaves the hierarchy at {}",
                     record.start, part.at
                 );
                 Refusal::new(Reason::UnknownAccount, format!("{detail}; {next}"))

@@ -74,15 +74,15 @@ impl Epochs {
             Some(known) if epoch == known => Ok(()),
             Some(known) if epoch < known => {
                 let detail = format!(
-                    "producer '{producer}' was reopened with epoch {known}, but this writer still uses epoch {epoch}; \
-                     stop this writer, or open the producer again"
+                    "producer '{producer}' was reopened with session number (`epoch`) {known}, but this writer still \
+                     uses epoch {epoch}; stop this writer, or open the producer again"
                 );
                 Err(Refusal::new(Reason::StaleEpoch, detail))
             }
             _ => {
                 let detail = format!(
-                    "epoch {epoch} is not the current epoch of producer '{producer}'; open the producer and use the \
-                     epoch in the response"
+                    "{epoch} is not the current session number (`epoch`) of producer '{producer}'; open the producer, \
+                     and use the `epoch` from the response"
                 );
                 Err(Refusal::new(Reason::UnknownEpoch, detail))
             }

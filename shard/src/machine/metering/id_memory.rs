@@ -36,9 +36,9 @@ impl State {
             return Ok(());
         }
         let detail = format!(
-            "producer '{}' has {known} record ids for one hour and is sending {records} more, but the shard can hold \
-             only {capacity} ids in total for deduplication; send the records with sequence numbers instead of ids, \
-             under a different producer name",
+            "producer '{}' has sent too many record ids to check for duplicates: it has {known} ids for one hour and \
+             is sending {records} more, but the shard holds only {capacity} ids in total; switch to sequence numbers \
+             instead of ids, and use a new producer name",
             segment.producer
         );
         Err(Refusal::new(Reason::LimitReached, detail))

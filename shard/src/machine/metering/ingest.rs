@@ -157,8 +157,8 @@ fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
     };
     if is_stale {
         let detail = format!(
-            "the series numbers are from generation {}, but slot {} is at generation {table}; send the series \
-             definitions again",
+            "the request identifies its usage series by outdated numbers (generation {}, while slot {} is at \
+             generation {table}); send the full series definitions again",
             segment.generation, segment.slot
         );
         return Err(Refusal::new(Reason::StaleSeries, detail));
@@ -272,7 +272,8 @@ impl<'a> SegmentCounter<'a> {
             Reference::Definition(index) => self.defined[index as usize].clone(),
             Reference::Number(number) => Target::of_number(&self.live.data, number).ok_or_else(|| {
                 let detail = format!(
-                    "series number {number} is unknown in slot {}; send the series definition",
+                    "slot {} has no usage series with the number {number}; send the full series definition (account \
+                     and dimensions) instead of the number",
                     self.live.data.slot
                 );
                 Refusal::new(Reason::InvalidValue, detail)
@@ -539,8 +540,9 @@ impl<'a> SegmentCounter<'a> {
         let known_from = data.deduplication.ids.known_from(owner);
         if hour < known_from {
             let detail = format!(
-                "record ids of producer '{name}' are kept for deduplication only for usage since {}, but this record \
-                 is dated {}; if the record was not counted, send it with a sequence number instead of an id",
+                "the record is too old to check for duplicates: producer '{name}' has record ids only for usage since \
+                 {}, and this record is dated {}; if the record was not counted, send it with a sequence number \
+                 instead of an id",
                 Timestamp(known_from.saturating_mul(HOUR)),
                 record.start
             );
@@ -559,9 +561,9 @@ impl<'a> SegmentCounter<'a> {
             if (known.series, known.content) == (series, content) {
                 return Ok(Verdict::Duplicate);
             }
-            let detail = "a record with this id but different content was already counted and is not replaced; send \
-                          the difference as a correction: to change 10 to 12, send 2 with a new id and set `corrects` \
-                          to this id";
+            let detail = "a record with this id but different content was already counted and cannot be replaced; send \
+                          the difference as a new record with a new id, and set `corrects` to the original id (for \
+                          example, send 2 to change 10 to 12)";
             return Err(Refusal::new(Reason::IdReused, detail));
         }
 
@@ -569,8 +571,8 @@ impl<'a> SegmentCounter<'a> {
         let is_other = |corrected: &IdEntry| corrected.series != series;
         if record.corrects() && find(record.corrected).1.is_some_and(is_other) {
             let detail = format!(
-                "record '{}' has a different account or different dimensions than its correction; send the correction \
-                 with the original record's account and dimensions",
+                "the correction does not have the same account and dimensions as the original record '{}'; send the \
+                 correction with the original record's account and dimensions",
                 String::from_utf8_lossy(record.corrected)
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));

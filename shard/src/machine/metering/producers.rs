@@ -46,7 +46,8 @@ impl State {
         let live = self.slot_mut(slot, generation)?;
         if home.epoch == 0 && live.data.homes.len() >= HOMES_PER_SLOT_MAX {
             let detail = format!(
-                "slot {slot} has reached the limit of {HOMES_PER_SLOT_MAX} producers; reuse an existing producer name"
+                "slot {slot} (a data partition) has reached the limit of {HOMES_PER_SLOT_MAX} producers; reuse an \
+                 existing producer name"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
@@ -104,7 +105,10 @@ fn opened(producer: &ProducerId, home: Home, claim: Option<FileProgress>) -> Res
     }
     let epoch = home.epoch.checked_add(1);
     let epoch = epoch.ok_or_else(|| {
-        Refusal::new(Reason::LimitReached, format!("producer '{producer}' has reached the highest possible epoch"))
+        Refusal::new(
+            Reason::LimitReached,
+            format!("producer '{producer}' has reached the highest possible session number (`epoch`)"),
+        )
     })?;
     Ok(Home { epoch, ..home })
 }
@@ -113,7 +117,7 @@ fn opened(producer: &ProducerId, home: Home, claim: Option<FileProgress>) -> Res
 fn progressed(producer: &ProducerId, home: Home, epoch: u64, file: Option<FileProgress>) -> Result<Home, Refusal> {
     if epoch != home.epoch || epoch == 0 {
         let detail = format!(
-            "the current epoch of producer '{producer}' is {}, not {epoch}; open the producer again",
+            "the current session number (`epoch`) of producer '{producer}' is {}, not {epoch}; open the producer again",
             home.epoch
         );
         return Err(Refusal::new(Reason::StaleEpoch, detail));

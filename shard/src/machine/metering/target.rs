@@ -106,8 +106,8 @@ impl Target {
         let root = &data.roots[data.series.members[owner as usize].root];
         if root.catalogue() != catalogue {
             let detail = format!(
-                "account '{}' {} at {at}, and that customer uses a different catalogue; send the series definition \
-                 again",
+                "account '{}' {} at the usage time {at}, and that customer uses a different catalogue; send the full \
+                 series definition (account and dimensions) again",
                 member.account,
                 belongs_to(root.name())
             );
@@ -134,8 +134,8 @@ impl Target {
         let member = &data.series.members[self.member as usize];
         if member.series >= SERIES_PER_ACCOUNT_MAX {
             let detail = format!(
-                "account '{}' has reached the limit of {SERIES_PER_ACCOUNT_MAX} series; remove attributes that have a \
-                 unique value in every record",
+                "account '{}' has reached the limit of {SERIES_PER_ACCOUNT_MAX} series (distinct combinations of usage \
+                 dimensions); remove attributes that have a unique value in every record",
                 member.account
             );
             return Err(Refusal::new(Reason::SeriesLimit, detail));
@@ -148,7 +148,9 @@ impl Target {
             ("series", data.series.rows.len(), SERIES_PER_SLOT_MAX),
         ] {
             if count >= max {
-                let detail = format!("the customer's slot has reached the limit of {max} {what}; split the hierarchy");
+                let detail = format!(
+                    "the customer's slot (data partition) has reached the limit of {max} {what}; split the hierarchy"
+                );
                 return Err(Refusal::new(Reason::SeriesLimit, detail));
             }
         }
@@ -242,8 +244,10 @@ fn meter_number(
         return Ok(known as u16);
     }
     if data.meters.len() >= Meta::METERS_MAX {
-        let detail =
-            format!("the customer's slot has reached the limit of {} meters; split the hierarchy", Meta::METERS_MAX);
+        let detail = format!(
+            "the customer's slot (data partition) has reached the limit of {} meters; split the hierarchy",
+            Meta::METERS_MAX
+        );
         return Err(Refusal::new(Reason::SeriesLimit, detail));
     }
 

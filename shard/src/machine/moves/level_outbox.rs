@@ -55,8 +55,8 @@ impl LevelOutbox {
             return Ok(());
         }
         let detail = format!(
-            "{LEVEL_RECORDS_MAX} gauge records of moved accounts are waiting to be forwarded to their new hierarchies, \
-             which is the limit; try again in a moment"
+            "the queue that forwards gauge readings of moved accounts to their new customers is full \
+             ({LEVEL_RECORDS_MAX} records); try again in a moment"
         );
         Err(Refusal::new(Reason::ResourceExhausted, detail))
     }

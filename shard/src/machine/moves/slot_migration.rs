@@ -160,8 +160,8 @@ impl State {
         }
         if chunk.is_empty() || chunk.len() > CHUNK_BYTES_MAX || bytes + chunk.len() > MOVE_BYTES_MAX {
             let detail = format!(
-                "a chunk of {} bytes cannot be added to the {bytes} bytes already received; a chunk must have 1 to \
-                 {CHUNK_BYTES_MAX} bytes, and a slot move at most {MOVE_BYTES_MAX}",
+                "the slot move cannot accept a chunk of {} bytes after receiving {bytes} bytes; each chunk must have 1 \
+                 to {CHUNK_BYTES_MAX} bytes, and the whole move can have at most {MOVE_BYTES_MAX} bytes",
                 chunk.len()
             );
             return Err(Refusal::new(Reason::LimitReached, detail));

@@ -284,7 +284,8 @@ impl Transfers {
 
 /// Too many accounts of one slot moved.
 pub(super) fn too_many() -> Refusal {
-    let detail = format!("the customer's slot has reached the limit of {TRANSFERS_PER_SLOT_MAX} account moves");
+    let detail =
+        format!("the customer's slot (data partition) has reached the limit of {TRANSFERS_PER_SLOT_MAX} account moves");
     Refusal::new(Reason::LimitReached, detail)
 }
 

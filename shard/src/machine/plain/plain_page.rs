@@ -177,8 +177,8 @@ impl PlainPage {
 
 fn differs(plain: &PlainRoot, cycle: CycleId, payable: Money, hash: &Hash) -> Refusal {
     let detail = format!(
-        "this binary cannot reproduce the bill of customer '{}' for cycle {cycle} as it was issued (payable {payable}, \
-         hash {}); read the bill with the version of Reckoner that issued it",
+        "this version of Reckoner cannot reproduce the issued bill of customer '{}' for cycle {cycle} (amount payable \
+         {payable}, hash {}); read the bill with the version that issued it",
         plain.name,
         hex(hash)
     );

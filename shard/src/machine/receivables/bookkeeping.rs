@@ -322,7 +322,7 @@ impl Bookkeeper<'_> {
             let catalogue = &data.catalogues[usize::from(root.catalogue())];
             let detail = format!(
                 "payer '{payer}' has no receivables ledger, because catalogue {catalogue} has no collection policy in \
-                 effect; add `terms` to the catalogue"
+                 effect; add a policy under `terms` in the catalogue"
             );
             return Err(Refusal::new(Reason::NotFound, detail));
         }
@@ -353,7 +353,11 @@ impl Bookkeeper<'_> {
             let catalogue = self.own_catalogue(data, root);
             match rule {
                 _ if !is_word(name) => {
-                    return invalid("the name of an alert rule must have 1 to 64 letters, digits, - or _".into());
+                    return invalid(
+                        "the name of an alert rule must be 1 to 64 characters long and contain only letters, digits, \
+                         '-' and '_'"
+                            .into(),
+                    );
                 }
                 WatchRule::Limit { meter, .. } if catalogue.meter_by_id(meter.as_str()).is_none() => {
                     let detail = format!(

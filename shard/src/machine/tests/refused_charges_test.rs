@@ -188,11 +188,11 @@ fn subscriptions_that_make_no_sense_are_refused() {
     check(json!({"payer": "a", "group": "g", "fee": "fee", "quantity": "2.5"}), &[]);
     check(json!({"fee": "fee"}), &[]);
     check(json!({"group": "g", "fee": "fee"}), &["subscriptions[0]: subscription s does not identify"]);
-    check(json!({"account": "a"}), &["subscriptions[0]: subscription s does not name exactly one plan"]);
+    check(json!({"account": "a"}), &["subscriptions[0]: subscription s must name exactly one plan"]);
     check(json!({"account": "a", "fee": "x"}), &["subscriptions[0].fee: subscription s refers to fee 'x'"]);
     check(
         json!({"account": "a", "sku": "m"}),
-        &["subscriptions[0].sku: subscription s to SKU m has no effect, because price p has no"],
+        &["subscriptions[0].sku: subscription s to SKU m has no effect, because price p sets none of"],
     );
     check(
         json!({"account": "a", "fee": "fee", "to": "2026-09-10"}),

@@ -504,10 +504,8 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
         rules(
             json!([{"id": "x", "markup": "1", "scope": s3}, {"id": "y", "discount": "1", "scope": {"service": "Amazon*"}}]),
         ),
-        &[
-            "pro_forma[0].rules[1].scope: rules x and y of billing group red overlap: both can match the same bill \
-             line, and neither `scope` is more specific",
-        ],
+        &["pro_forma[0].rules[1].scope: rules x and y of billing group red overlap: both can match the same bill \
+             line, and neither `scope` is more specific"],
     );
     check(
         json!([{"group": "red", "account": "a"}, {"group": "red", "account": "b"}]),
@@ -582,10 +580,8 @@ fn ladders_of_a_contract_year_are_checked() {
     one(json!({"tiers": tiers, "period": "contract_year", "starts": "2024-01", "until": "2044-01"}), &[]);
     one(
         json!({"tiers": tiers, "period": "contract_year", "starts": "2024-10"}),
-        &[
-            "clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
-             in 2024-09; set `starts`",
-        ],
+        &["clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
+             in 2024-09; set `starts`"],
     );
     one(
         json!({"tiers": tiers, "starts": "2024-01"}),
@@ -594,10 +590,8 @@ fn ladders_of_a_contract_year_are_checked() {
     );
     one(
         json!({"tiers": tiers, "period": "contract_year", "until": "2045-01"}),
-        &[
-            "clauses[0].until: clause c exceeds the limit of 20 contract years: `until` is 2045-01, but must be \
-             2044-09 or earlier; end",
-        ],
+        &["clauses[0].until: clause c exceeds the limit of 20 contract years: `until` is 2045-01, but must be \
+             2044-09 or earlier; end"],
     );
     one(
         json!({"rate": "1", "period": "contract_year"}),

@@ -116,10 +116,8 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
     check_scope(json!({"group": "research", "payer": "globex"}), &[]);
     check_scope(
         json!({"account": "b", "payer": "globex"}),
-        &[
-            "clauses[0].scope: clause c matches no account in hierarchy 'acme', because no account has that \
-             combination of `account`, `group` and `payer`; check each account's billing group and payer",
-        ],
+        &["clauses[0].scope: clause c matches no account in hierarchy 'acme', because no account has that \
+             combination of `account`, `group` and `payer`; check each account's billing group and payer"],
     );
 }
 

@@ -371,7 +371,10 @@ impl Client {
         let found = blake3::hash(&reply.json);
         if found.as_bytes() != hash {
             let asked = blake3::Hash::from_bytes(*hash);
-            return Err(Error::invalid(format!("a node returned blob {found} instead of {asked}; try another node")));
+            return Err(Error::invalid(format!(
+                "a node returned a document with the hash {found} instead of the requested hash {asked}; try another \
+                 node"
+            )));
         }
         Ok(reply.json)
     }

@@ -111,7 +111,7 @@ pub(crate) fn command_line(mut arguments: Vec<OsString>) -> CommandLine {
 
 /// The warning for the flag or setting `insecure`.
 pub const INSECURE_IS_IGNORED: &str =
-    "'insecure' is ignored: callers always need credentials; see docs/operate/access.md";
+    "the 'insecure' option is ignored because callers always need credentials; see docs/operate/access.md";
 
 /// Makes this process print the old JSON keys beside the current ones.
 pub(crate) fn print_old_keys() {

@@ -160,7 +160,9 @@ impl Client {
         let reply = self.resolve(names, fresh).await?;
         if reply.accounts.len() != accounts.len() {
             let (asked, came) = (accounts.len(), reply.accounts.len());
-            return Err(Error::invalid(format!("requested {asked} accounts, but the node returned {came}")));
+            return Err(Error::invalid(format!(
+                "the client looked up {asked} accounts, but the node returned {came} results"
+            )));
         }
         let mut last: Arc<[Member]> = Arc::new([]);
         for (account, resolved) in accounts.iter().zip(reply.accounts) {
@@ -174,7 +176,7 @@ impl Client {
 
 fn member(wire: &proto::Membership) -> Result<Member, Error> {
     let root = AccountId::new(&wire.customer)
-        .map_err(|bad| Error::invalid(format!("an account's membership has an invalid customer ID: {bad}")))?;
+        .map_err(|bad| Error::invalid(format!("the node returned an invalid customer ID for an account: {bad}")))?;
     let slot = u16::try_from(wire.slot).map_err(|_| Error::invalid(format!("slot {} does not exist", wire.slot)))?;
     let catalogue = wire.catalogue.as_ref().and_then(|version| version.hash.as_ref().try_into().ok());
     Ok(Member { root, slot: Slot(slot), from: Timestamp(wire.from_ns), until: wire.until_ns.map(Timestamp), catalogue })

@@ -283,13 +283,16 @@ impl Routes {
             let (first, last) = (range.first as usize, range.last as usize);
             if first > last || last >= SLOTS {
                 return Err(Error::invalid(format!(
-                    "the shard map has the invalid slot range {first} to {last}; there are {SLOTS} slots"
+                    "the cluster's shard map has the invalid slot range {first} to {last}; there are only {SLOTS} \
+                     slots (customer partitions)"
                 )));
             }
             shards[first..=last].fill(Some(ShardId(range.shard)));
         }
         let shards: Option<Arc<[ShardId]>> = shards.into_iter().collect();
-        let shards = shards.ok_or_else(|| Error::invalid("the shard map does not assign every slot to a shard"))?;
+        let shards = shards.ok_or_else(|| {
+            Error::invalid("the cluster's shard map does not assign every slot (customer partition) to a shard")
+        })?;
         *self.asked.lock() = Some(Instant::now());
         let nodes: BTreeMap<u64, String> = reply.nodes.iter().map(|node| (node.node, node.address.clone())).collect();
         self.table.rcu(|table| {

@@ -111,7 +111,11 @@ impl Backup {
         let was_lost =
             |id: &ContentId| self.manifest.lost.get(&id.cycle).is_some_and(|lost| lost.contains(&hex(&id.hash)));
         let Some(missing) = named.iter().find(|id| !found.contains(id) && !was_lost(id)) else { return Ok(()) };
-        let what = format!("bill or archive {} of {} is referenced but missing", hex(&missing.hash), missing.cycle);
+        let what = format!(
+            "the backup refers to bill or archive {} of billing cycle {}, but that item is missing",
+            hex(&missing.hash),
+            missing.cycle
+        );
         Err(damaged(&self.folder, what))
     }
 
@@ -126,7 +130,8 @@ impl Backup {
         if view.shard.0 != row.shard || view.index > row.index {
             let (shard, index) = (view.shard, view.index);
             return wrong(format!(
-                "the file contains shard {shard} at log entry {index}, which does not match the manifest"
+                "the file contains a snapshot of shard {shard} at log entry {index}, but the backup's manifest lists a \
+                 different snapshot"
             ));
         }
         let slots = |first: u32, last: u32| (first, last);
@@ -139,7 +144,9 @@ impl Backup {
         let ranges = self.cluster.ranges.iter().filter(|range| range.shard == row.shard);
         let wanted: Vec<(u32, u32)> = ranges.map(|range| slots(range.first, range.last)).collect();
         if view.is_moving() || joined(own) != joined(wanted) {
-            return wrong("the snapshot's slots do not match the cluster's shard map".to_owned());
+            return wrong(
+                "the customer partitions (slots) in the snapshot do not match the cluster's shard map".to_owned(),
+            );
         }
         let versions = view.catalogues.values().flatten();
         if let Some(version) = versions.into_iter().find(|version| !has_catalogue(&version.hash)) {

@@ -77,7 +77,7 @@ pub async fn take(
         let after = idle(client, deadline, told).await?;
         if after.cluster != before.cluster {
             return Err(Error::invalid(format!(
-                "cluster {} responded, but the backup was started on cluster {}",
+                "the responding node belongs to cluster {}, but the backup was started on cluster {}",
                 after.cluster, before.cluster
             )));
         }
@@ -88,11 +88,15 @@ pub async fn take(
             return Ok(manifest);
         }
         if round == ROUNDS_MAX {
-            let why = format!("slots moved or documents were applied during each of {ROUNDS_MAX} backup attempts");
+            let why = format!(
+                "all {ROUNDS_MAX} backup attempts were interrupted because customers were moved between shards or \
+                 documents were applied"
+            );
             return Err(Error::unavailable(why + "; try again when those changes have finished"));
         }
         told(BackupEvent::Waits {
-            why: "slots moved or documents were applied during the backup; copying all shards again".into(),
+            why: "customers changed shards or documents were applied during the backup; copying all shards again"
+                .into(),
         });
         before = after;
     }
@@ -111,7 +115,7 @@ async fn idle(
         if !FORMATS.reads(reply.format) {
             let found = reply.format;
             return Err(Error::invalid(format!(
-                "the cluster writes backups in format {found}, but this client supports {FORMATS}"
+                "the cluster writes backups in format {found}, but this client supports only {FORMATS}"
             )));
         }
         if reply.busy.is_empty() {
@@ -119,7 +123,7 @@ async fn idle(
         }
         if Instant::now() + WAIT >= deadline {
             return Err(Error::unavailable(format!(
-                "{}; a consistent backup is not possible until that has finished",
+                "cannot create a consistent backup while {}; try again when that has finished",
                 reply.busy
             )));
         }

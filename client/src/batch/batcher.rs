@@ -243,8 +243,8 @@ impl Batcher {
             return Ok(Err(refusal));
         }
         if self.shared.epoch.is_none() && record.id.is_empty() {
-            let detail =
-                "the record has no ID, but its producer deduplicates by ID; add an ID, or use sequence numbers";
+            let detail = "the record has no ID, which its producer requires to detect duplicates; set `id`, or use a \
+                     producer with sequence numbers";
             return Ok(Err(Refusal::new(Reason::InvalidValue, detail)));
         }
         let (series, _) = self.resolve(key, record.start).await?;
@@ -343,7 +343,8 @@ impl Batcher {
             NotTaken::Full => self.room().await,
             NotTaken::Failed => Err(self.failure()),
             NotTaken::NotRising(last) => Err(Error::invalid(format!(
-                "the record's sequence number is not greater than {last}; each number must be higher than the last"
+                "the record's sequence number is not greater than the previous number, {last}; send records with \
+                 increasing sequence numbers"
             ))),
         }
     }

@@ -401,7 +401,7 @@ impl Driver {
         if self.progress.elapsed() >= patience {
             let (spent, why) = (patience.as_secs_f32(), std::mem::take(&mut self.failure));
             self.shared.fail(Error::Unavailable {
-                message: format!("no ingest result was received for {spent} s: {why}"),
+                message: format!("the cluster has not acknowledged any usage records for {spent} s: {why}"),
                 unknown: true,
                 retry_after: None,
                 redirect: None,
@@ -425,7 +425,7 @@ impl Driver {
         self.release();
         let patience = self.shared.client.config().attempt;
         for shard in self.waiting_for(patience) {
-            let message = format!("no response to a batch within {} s", patience.as_secs_f32());
+            let message = format!("no response to a batch of usage records within {} s", patience.as_secs_f32());
             self.lane_down(shard, Some(Error::unavailable(message)));
         }
         for shard in slow {

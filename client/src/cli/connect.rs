@@ -87,8 +87,8 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
     if let Some(at) = seen.iter().position(|seen| *seen == AddressProbe::NoCluster) {
         let endpoint = &endpoints[at];
         return Error::unavailable(format!(
-            "{endpoint} is not part of a cluster yet; initialize the cluster once, using the secret of its nodes: \
-             reckoner cluster init --endpoint {endpoint}"
+            "{endpoint} is not part of a cluster yet; to create the cluster, run this command once, with the same \
+             secret as the nodes: reckoner cluster init --endpoint {endpoint}"
         ));
     }
     for (endpoint, seen) in endpoints.iter().zip(seen) {

@@ -93,12 +93,12 @@ impl From<Exit> for ExitCode {
 // Options that every verb understands. No doc comment: clap would print it as the program's description.
 #[derive(Args, Clone, Debug)]
 pub struct Globals {
-    /// Node addresses as host:port, separated by commas. The other nodes are discovered from the first node that
-    /// responds
+    /// Addresses of one or more nodes as host:port, separated by commas. The client discovers the rest of the cluster
+    /// from the first node that responds
     #[arg(long, global = true, env = "RECKONER_ENDPOINT", value_delimiter = ',', value_name = "ADDR")]
     #[arg(default_value = "127.0.0.1:7400", help_heading = "Global options")]
     pub endpoint: Vec<String>,
-    /// Output format. In JSON, decimals are strings
+    /// Output format. JSON output contains decimal numbers as strings
     #[arg(short = 'o', long, global = true, value_enum, default_value_t = Form::Table, value_name = "FORM")]
     #[arg(help_heading = "Global options")]
     pub output: Form,
@@ -169,7 +169,7 @@ pub enum Command {
     /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
-    /// Export a billing cycle's bills as FOCUS datasets, tables or an accounting journal
+    /// Export a billing cycle's bills as FOCUS (FinOps) datasets, CSV or Parquet tables, or an accounting journal
     Export(export::ExportArguments),
     /// List, import and move customers and their accounts
     #[command(subcommand, aliases = ["account", "customers", "customer"])]
@@ -216,17 +216,17 @@ pub enum Command {
     /// Export and verify the audit log
     #[command(subcommand)]
     Audit(access::AuditCommand),
-    /// Generate a new cluster secret: reckoner secret > cluster.secret
+    /// Generate and print a new cluster secret. For example: reckoner secret > cluster.secret
     Secret,
     /// Print the cluster's CA certificate, for curl and other TLS clients
     Authority,
-    /// Print the API URL and a token for curl and Python: eval "$(reckoner env)". Uses RECKONER_TOKEN, or creates a
-    /// 12-hour token
+    /// Print shell commands that export the API URL and a token, for use with curl or Python. Run it as: eval
+    /// "$(reckoner env)". Creates a 12-hour token unless `RECKONER_TOKEN` is set
     Env,
-    /// Print a URL that signs you in to the web console. Uses RECKONER_TOKEN, or creates a 12-hour token
+    /// Print a URL that signs you in to the web console. Creates a 12-hour token unless `RECKONER_TOKEN` is set
     Console,
-    /// Simulate bills from local documents, using a usage file or a billing cycle's actual usage. The rating logic is
-    /// the same as in the cluster
+    /// Compute bills from local catalogue, hierarchy and contract files without issuing them, using the same rating
+    /// logic as the cluster. The usage comes from a file or from a real billing cycle
     Simulate(simulate::Simulate),
 }
 

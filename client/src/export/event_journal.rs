@@ -98,7 +98,8 @@ pub async fn journal(client: Client, offload: Offload, request: JournalRequest) 
     let JournalRequest { from, until, dialect, by, is_bounded } = request;
     if until <= from {
         return Err(Error::invalid(format!(
-            "the date range from {from} until {until} is empty; until is exclusive and must be later than from"
+            "the date range from {from} until {until} is empty; set `until` to a later day than `from` (the `until` \
+             day is not included)"
         )));
     }
 
@@ -196,7 +197,10 @@ async fn read(reader: &InvoiceReader, event: Event) -> Result<Transaction, Error
     if number.is_empty() {
         return Err(unreadable(&event, "the event has no bill number"));
     }
-    let missing = Error::invalid(format!("'{customer}' has no bill {number}, but event {} refers to it", event.id));
+    let missing = Error::invalid(format!(
+        "customer '{customer}' has no bill {number}, but event {} refers to that bill",
+        event.id
+    ));
     let request = ShowBillsRequest { number, cycle, ..ShowBillsRequest::default() };
     let invoice = reader.all(&customer, request).await?.pop().ok_or(missing)?;
 
@@ -238,7 +242,8 @@ fn check_balance(transaction: &Transaction) -> Result<(), Error> {
         if !sum.is_zero() {
             let (event, sum) = (&transaction.tags[0], sum.in_currency(currency));
             return Err(Error::invalid(format!(
-                "the postings of {event} sum to {sum} instead of zero, so no journal was written; report this as a bug"
+                "the debits and credits of {event} sum to {sum} instead of zero, so no journal was written; report \
+                 this as a bug"
             )));
         }
     }
@@ -250,7 +255,7 @@ fn currencies(transaction: &Transaction) -> BTreeSet<Currency> {
 }
 
 fn too_large() -> Error {
-    Error::invalid("the postings of one day are too large to sum; report this as a bug")
+    Error::invalid("the journal amounts of one day are too large to add up; report this as a bug")
 }
 
 /// The text for beancount or hledger.

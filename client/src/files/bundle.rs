@@ -279,8 +279,8 @@ impl Bundle {
         let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
         if let Some(machine) = bodies.iter().map(|body| body.machine).find(|machine| *machine > MACHINE_VERSION) {
             return Err(Error::invalid(format!(
-                "a bill was computed by state machine version {machine}, but this binary supports only up to \
-                 {MACHINE_VERSION}; use a newer binary"
+                "a bill was computed with version {machine} of the billing rules, but this binary supports only \
+                 versions up to {MACHINE_VERSION}; use a newer binary"
             )));
         }
         Ok(bodies)
@@ -303,7 +303,7 @@ impl Bundle {
             if counter.value.abs() > meter.ceiling {
                 let most = print_scaled(meter.ceiling, meter.scale);
                 return Err(failed(format!(
-                    "a counter of meter {} exceeds {most}, the maximum quantity that its prices allow",
+                    "a usage total for meter {} exceeds {most}, the largest quantity that the meter's prices support",
                     meter.id
                 )));
             }
@@ -324,7 +324,9 @@ impl Bundle {
     /// are not, or the other way round, differ; before the close not every payer needs to have one.
     pub fn verify(&self) -> Result<Vec<Verdict>, Error> {
         if self.readable()? != self.counters {
-            return Err(Error::invalid("the file's usage counters do not match its archive; export the bills again"));
+            return Err(Error::invalid(
+                "the file's `counters` do not match the encoded copy in its `archive` field; export the bills again",
+            ));
         }
 
         // Only the last bill of each payer is computed from the counters.

@@ -80,8 +80,8 @@ impl Columns {
         match missing {
             None => Ok(columns),
             Some(field) => Err(format!(
-                "column '{field}' is missing; the supported columns are {}; map a column with a different name using \
-                 --column {field}=NAME, or set one value for all records using --set {field}=VALUE",
+                "column '{field}' is missing; if the file has it under another name, use --column {field}=NAME. To \
+                 give all records the same value, use --set {field}=VALUE. The supported columns are {}",
                 words()
             )),
         }
@@ -106,8 +106,8 @@ impl Columns {
             _ if may_leave_out => self.left_out.push(name.to_owned()),
             _ => {
                 return Err(format!(
-                    "column '{name}' is not recognised; the supported columns are {}; to ignore other columns, map at \
-                     least one column with --column FIELD=NAME",
+                    "column '{name}' is not recognised; rename it, or map it to a field with --column FIELD=NAME. When \
+                     --column is used, all unrecognised columns are ignored. The supported columns are {}",
                     words()
                 ));
             }
@@ -145,7 +145,9 @@ impl Columns {
     /// What makes a row doubtful although it can be read.
     pub fn check(&self, row: &StringRecord) -> Result<(), String> {
         if let Some(cell) = self.unnamed.iter().filter_map(|at| row.get(*at)).find(|cell| !cell.is_empty()) {
-            return Err(format!("'{cell}' is in a column that has no name; add the column's name to the header"));
+            return Err(format!(
+                "the value '{cell}' is in a column that has no name; add the column's name to the header"
+            ));
         }
         // Digits of it are gone, and two ids may look the same.
         let mut cells = self.positions.iter().flatten().filter_map(|at| row.get(*at));

@@ -79,7 +79,7 @@ impl FieldMapping {
         }
         let doubt = || {
             format!(
-                "{field}: '{text:.40}' contains a point, but --decimal-comma is set; save the file without thousands \
+                "{field}: '{text:.40}' contains a '.', but --decimal-comma is set; save the file without thousands \
                  separators"
             )
         };

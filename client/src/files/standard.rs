@@ -69,7 +69,11 @@ fn read(source: &Arc<Source>, mut draft: Draft) -> Result<(String, ContractDocum
 
 fn refuse_stated(source: &Arc<Source>, node: &Node, fields: &[&str]) -> Result<(), Finding> {
     let Some((field, value)) = fields.iter().find_map(|field| Some((field, node.get(field)?))) else { return Ok(()) };
-    let finding = Finding::error(source, Some(value.span.clone()), format!("a standard contract cannot set '{field}'"));
+    let finding = Finding::error(
+        source,
+        Some(value.span.clone()),
+        format!("a standard contract (a template for imported customers) cannot set '{field}'"),
+    );
     Err(finding.with_help("remove the field; each imported row supplies the customer and the start date"))
 }
 
@@ -88,10 +92,13 @@ mod tests {
         check("name: a\n---\nname: a\n", Err("two contracts are named 'a'"));
         check("clauses: []\n", Err("expected a standard contract"));
         check("kind: Catalogue\nname: a\n", Err("expected a standard contract"));
-        check("name: a\ncustomer: acme\n", Err("a standard contract cannot set 'customer'"));
+        check(
+            "name: a\ncustomer: acme\n",
+            Err("a standard contract (a template for imported customers) cannot set 'customer'"),
+        );
         check(
             "name: a\nsubscriptions: [{id: s, fee: f, from: 2026-01-01}]\n",
-            Err("a standard contract cannot set 'from'"),
+            Err("a standard contract (a template for imported customers) cannot set 'from'"),
         );
     }
 }

@@ -136,8 +136,10 @@ pub(super) fn split_number(source: &Arc<Source>, key: &Range<usize>) -> Option<F
     let number = source.text[first.len()..source.text.len() - last.len()].trim_end_matches(',');
     let has_digits_around = before.strip_suffix(',')?.ends_with(|own: char| own.is_ascii_digit())
         && rest.starts_with(|own: char| own.is_ascii_digit());
-    let message =
-        format!("'{number:.40}' has a comma, which separates values inside {{ }}; write the number like 1200 or 12.5");
+    let message = format!(
+        "'{number:.40}' contains a comma, which YAML reads as a separator inside {{ }}; write the number without a \
+         comma, like 1200 or 12.5"
+    );
     has_digits_around.then(|| Finding::error(source, Some(first.len()..first.len() + number.len()), message))
 }
 

@@ -381,7 +381,10 @@ mod tests {
         };
         for number in ["1,000", "0,5", "1,000,000", "1.200,50", "1,200.50"] {
             let told = told(&format!("{{rate: {number}, id: a}}"));
-            assert!(told.starts_with("p.yaml:1:8: ") && told.contains(&format!("'{number}' has a comma")), "{told}");
+            assert!(
+                told.starts_with("p.yaml:1:8: ") && told.contains(&format!("'{number}' contains a comma")),
+                "{told}"
+            );
         }
         for text in ["{id: a, rate: 1, 5}", "{rate: 1,rats: 2}", "{id: a,5}"] {
             assert!(told(text).contains("unknown field"), "{text}");

@@ -437,7 +437,7 @@ mod tests {
             .collect();
         assert!(
             matches!(&read[..], [a, b, c]
-                if a == "1.5" && b.contains("contains a point") && c.contains("is not closed")),
+                if a == "1.5" && b.contains("contains a '.'") && c.contains("is not closed")),
             "{read:?}"
         );
     }

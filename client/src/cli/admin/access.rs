@@ -34,7 +34,8 @@ pub enum TokenCommand {
     },
     /// List API tokens, without their secrets
     List,
-    /// Replace a token with a new one that has the same name and permissions. Both work during the overlap period
+    /// Replace a token with a new one that has the same name and permissions. The old token remains valid for the time
+    /// set by --overlap
     Rotate {
         /// Name of the token to replace
         name: String,
@@ -42,7 +43,7 @@ pub enum TokenCommand {
         #[arg(long, default_value = "24h", value_name = "TIME")]
         overlap: String,
     },
-    /// Revoke a token immediately on all nodes, and end its open streams
+    /// Revoke a token immediately on all nodes, and close any streaming calls that use it
     Revoke {
         /// Name or ID of the token to revoke
         name: String,
@@ -65,7 +66,7 @@ pub struct CreateArguments {
     /// Restrict the token to sending usage under these producer names. A trailing * matches any text
     #[arg(long, value_delimiter = ',')]
     producer: Vec<String>,
-    /// Restrict the token to applying these kinds of document: Catalogue, Hierarchy, Contract, AccountMove
+    /// Allow the token to apply only these kinds of document: `Catalogue`, `Hierarchy`, `Contract` or `AccountMove`
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     document: Vec<String>,
     /// Restrict the token to requests from these networks, such as 10.0.0.0/8
@@ -77,8 +78,8 @@ pub struct CreateArguments {
     /// Maximum number of usage records per second, enforced separately on each node
     #[arg(long, value_name = "N")]
     records_per_second: Option<u32>,
-    /// How long the token is valid, such as 30d, 12h or never. Defaults to never for a token with only the producer
-    /// role, and to 90d otherwise
+    /// How long the token is valid, such as `30d` or `12h`. Use `never` for a token that does not expire. Defaults to
+    /// `90d`, or to `never` if the token has only the `producer` role
     #[arg(long, value_name = "TIME")]
     lifetime: Option<String>,
 }
@@ -103,12 +104,12 @@ pub enum AuditCommand {
         #[arg(long, default_value_t = 0, value_name = "N")]
         after: u64,
     },
-    /// Verify offline that no line of an audit log export was changed or removed
+    /// Check an exported audit log for changed or removed lines, without contacting the cluster
     Verify {
         /// File written by 'audit export', or - for standard input
         file: PathBuf,
-        /// Head hash of an earlier export (the hash of its last line). Verifies that this export continues from that
-        /// line
+        /// Hash of the last line of an earlier export (its head hash). The command then also checks that this export
+        /// starts directly after that line
         #[arg(long, value_name = "HASH")]
         from: Option<String>,
     },
@@ -240,7 +241,8 @@ async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Er
         let Some(last) = page.lines.last() else { return Ok(exit) };
         if after > 0 && page.first > after + 1 {
             out.warn(&format!(
-                "audit log entries {} to {} are past retention and are missing from this export; export more often",
+                "audit log entries {} to {} are missing from this export because the cluster no longer retains them; \
+                 export the audit log more often",
                 after + 1,
                 page.first - 1
             ));
@@ -250,7 +252,8 @@ async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Er
         after = page.first + page.lines.len() as u64 - 1;
         if after >= page.newest {
             out.say(&format!(
-                "the head hash is {} (entry {after}); store it separately from the export to detect tampering",
+                "the head hash is {} (the hash of the last entry, number {after}); store it separately from the export \
+                 so that you can detect tampering",
                 audit::link(last)
             ));
             return Ok(exit);

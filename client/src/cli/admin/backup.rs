@@ -18,7 +18,8 @@ use crate::error::Error;
 #[derive(Args, Clone, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct BackupArguments {
-    /// Directory to write the backup to. It must be new, be empty, or contain an incomplete backup of this cluster
+    /// Directory to write the backup to. It must be new or empty, unless it contains an incomplete backup of this
+    /// cluster
     #[arg(long, required = true, value_name = "DIR")]
     pub to: Option<PathBuf>,
     #[command(subcommand)]
@@ -115,8 +116,8 @@ pub fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
     for (cycle, lost) in &manifest.lost {
         let count = lost.len();
         out.say(&format!(
-            "{count} bills or archives of {cycle} were lost on every node and are not in this backup; keep an older \
-             backup that contains them"
+            "this backup is missing {count} bills or archives of billing cycle {cycle} because every node has lost \
+             them; keep an older backup that contains them"
         ));
     }
     if manifest.lost.is_empty() { Exit::Ok } else { Exit::Degraded }

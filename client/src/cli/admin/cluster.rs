@@ -29,17 +29,17 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "NODES")]
         wait: Option<usize>,
     },
-    /// Initialize a cluster on the first --endpoint, which must be a node started with --join. The other nodes then
-    /// join automatically
+    /// Initialize a new cluster on the first node listed in --endpoint. That node must have been started with --join.
+    /// The other nodes then join automatically
     Init {
-        /// Number of shards, from 1 to 256. Defaults to the number that the node was started with, or 8
+        /// Number of shards, from 1 to 256. Defaults to the node's `shards` setting, which is 8 unless you changed it
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "N")]
         shards: u32,
     },
     /// List, drain, remove and replace nodes
     #[command(subcommand, alias = "node")]
     Nodes(NodesCommand),
-    /// List, scale, split, merge and check shards, and move slots between them
+    /// List, scale, split, merge and check shards, and move customer partitions (slots) between shards
     #[command(subcommand, alias = "shard")]
     Shards(ShardsCommand),
     /// Balance shard leadership across nodes
@@ -84,7 +84,8 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
     }
     if let Some(nodes) = wait.filter(|nodes| !is_stable(&reply, *nodes)) {
         out.warn(&format!(
-            "the cluster did not reach {nodes} nodes with all replicas assigned and in place within {} s",
+            "timed out after {} s waiting for {nodes} nodes to respond and for all replicas to reach their assigned \
+             nodes",
             globals.timeout
         ));
     }

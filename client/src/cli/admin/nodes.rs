@@ -20,9 +20,10 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 pub enum NodesCommand {
     /// List the nodes of the cluster
     List,
-    /// Move a node's replicas to other nodes so that it can be removed. The node keeps serving until they have moved
+    /// Move a node's replicas to other nodes so that it can be removed. The node keeps serving requests until its
+    /// replicas have moved
     Drain(NodeArguments),
-    /// Undo a drain, so that the node can hold replicas again
+    /// Undo 'cluster nodes drain', so that the node can store replicas again
     Undrain(NodeArguments),
     /// Remove a drained or lost node from the cluster. Its ID is never reused
     Remove(NodeArguments),
@@ -57,13 +58,13 @@ pub struct ReplaceArguments {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("mode").required(true))]
 pub struct ApplyMode {
-    /// Preview the moves and their risks without applying them. Exits with 2 if anything would change
+    /// Preview the change and its risks without applying it. Exits with 2 if anything would change
     #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
     /// Apply the change. You can safely interrupt the command and run it again
     #[arg(long, group = "mode")]
     pub apply: bool,
-    /// Wait until all moves have finished. Requires --apply
+    /// Wait until the cluster has completed the change. Requires --apply
     #[arg(long, requires = "apply")]
     pub watch: bool,
 }

@@ -23,15 +23,15 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 pub enum ShardsCommand {
     /// List the shards with their leaders, current replicas and planned replicas
     List,
-    /// Change the number of shards and spread the slots evenly across them
+    /// Change the number of shards, and spread the customer partitions (slots) evenly across them
     Scale(Scale),
-    /// Split a shard by moving half of its slots to a new shard
+    /// Split a shard by moving half of its customer partitions (slots) to a new shard
     Split(Split),
-    /// Merge a shard into another by moving all of its slots, then retire the empty shard
+    /// Move all customer partitions (slots) of a shard to another shard, then retire the empty shard
     Merge(Merge),
-    /// Move slots, and the customers in them, to another shard
+    /// Move customer partitions (slots), with all their customers, to another shard
     Move(MoveSlots),
-    /// Cancel pending slot moves. Moves that are already in progress finish
+    /// Cancel the moves of customer partitions (slots) that have not started yet. Moves in progress are completed
     Cancel(ApplyMode),
     /// Verify that the replicas of each shard are identical, byte for byte
     Check(CheckShards),
@@ -74,10 +74,10 @@ pub struct Merge {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("which").required(true))]
 pub struct MoveSlots {
-    /// Slot to move, or a range written as FIRST-LAST. Slots are numbered from 0 to 4095
+    /// Customer partition (slot) to move, or a range such as 17-42. Slots are numbered from 0 to 4095
     #[arg(long, value_name = "SLOTS", value_parser = slots, group = "which")]
     pub slots: Option<(u32, u32)>,
-    /// Move the slot that contains this customer
+    /// Move the partition (slot) that contains this customer, with all other customers in it
     #[arg(long, value_name = "CUSTOMER", group = "which")]
     pub customer: Option<String>,
     /// ID of the shard that receives the slots
@@ -129,7 +129,10 @@ async fn list(globals: &Globals, out: &Out) -> Result<Exit, Error> {
     }
     shard_table(shards, out);
     if left > 0 {
-        out.say(&format!("{left} slots still need to move to other shards, and {moving} of them are moving now"));
+        out.say(&format!(
+            "{left} slots (customer partitions) still need to move to other shards, and {moving} of them are moving \
+             now"
+        ));
     }
     if !halted.is_empty() {
         out.warn(&format!("slot moves have stopped: {halted}"));

@@ -21,7 +21,7 @@ const PAGE: u32 = 5_000;
 pub enum AccountsCommand {
     /// List all customers, or the accounts of one customer
     List(ListArguments),
-    /// Show an account's hierarchy membership over time, its payer and its billing cycles
+    /// Show which customers an account has belonged to over time, with its payer and billing cycles
     Show(ShowArguments),
     /// Create single-account customers in bulk from a CSV or JSON Lines file
     Import(accounts_import::CustomerImportArguments),

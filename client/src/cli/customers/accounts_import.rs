@@ -31,7 +31,8 @@ const REFUSED_MAX: usize = 10_000;
 /// Arguments of `accounts import`.
 #[derive(Args, Clone, Debug)]
 pub struct CustomerImportArguments {
-    /// CSV or JSON Lines file with the fields customer, since, contract and catalogue, or - for standard input
+    /// CSV or JSON Lines file with the fields `customer`, `since`, `contract` and `catalogue`. Pass `-` to read
+    /// standard input
     pub file: PathBuf,
     /// Catalogue for rows that do not specify one
     #[arg(long, value_name = "NAME")]
@@ -39,7 +40,8 @@ pub struct CustomerImportArguments {
     /// Start date for rows that do not specify one, such as 2026-09-18
     #[arg(long, value_name = "DAY")]
     pub since: Option<String>,
-    /// File or directory with the standard contracts that the rows refer to. Can be repeated
+    /// File or directory with the contract templates (standard contracts) that the rows name in their `contract` field.
+    /// Can be repeated
     #[arg(long, value_name = "PATH")]
     pub contracts: Vec<PathBuf>,
     /// Whether billing cycles close automatically after the grace period, or manually with 'cycles close'
@@ -147,8 +149,8 @@ pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result
     if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !columns.contains(&name)) {
         let (found, known) = (Vec::from_iter(&header).join(", "), columns[1..].join(", "));
         return Err(input.failed(&format!(
-            "the header has the columns [{found:.200}]; the column customer is required, and the only other columns \
-             allowed are {known}"
+            "the CSV header [{found:.200}] is not valid; it must include the column `customer`, and may also include \
+             only these columns: {known}"
         )));
     }
     let mut records = reader.into_records();

@@ -27,10 +27,11 @@ pub struct MoveArguments {
     /// Time from which the account's usage belongs to the new customer, such as 2026-12-01 or 2026-12-01T00:00:00Z
     #[arg(long, value_name = "TIME")]
     pub at: Timestamp,
-    /// Payer for the account in the new hierarchy. Defaults to the root account, or to the first payer
+    /// Account of the new customer that pays for the moved account. Defaults to the root account if it is a payer, and
+    /// otherwise to the customer's first payer
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
-    /// Billing group for the account in the new hierarchy
+    /// Billing group of the new customer that the moved account joins
     #[arg(long, value_name = "GROUP")]
     pub group: Option<GroupName>,
     /// Preview the move without applying it. Exits with 2 if the account would move
@@ -64,7 +65,8 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let holds = |own: &&proto::Membership| own.from_ns <= at.0 && own.until_ns.is_none_or(|until| at.0 < until);
     let Some(from) = memberships.iter().find(holds).map(|own| own.customer.clone()) else {
         let message = format!(
-            "account '{account}' does not belong to any customer at {at}; see 'reckoner accounts show {account}'"
+            "account '{account}' does not belong to any customer at the time of the move ({at}); see 'reckoner \
+             accounts show {account}'"
         );
         return Err(Error::invalid(message));
     };
@@ -111,7 +113,8 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     show(&moved, true, out);
     if !moved.applied {
         out.say(&format!(
-            "job {job} continues in the background; usage of '{account}' from {at} onwards is held until it finishes"
+            "the move continues in the background as job {job}; until the job finishes, usage of account '{account}' \
+             dated {at} or later is held back"
         ));
         return Ok(Exit::Unavailable);
     }
@@ -136,8 +139,8 @@ fn show(moved: &MoveReport, changes: bool, out: &Out) {
     }
     if !moved.applied {
         out.say(
-            "nothing was changed; use --apply to move the account, which fails if its current customer already has its \
-             usage from that time onwards",
+            "nothing was changed; use --apply to move the account. The move fails if usage at or after the --at time \
+             is already recorded under the current customer",
         );
         return;
     }

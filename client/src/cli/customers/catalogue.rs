@@ -18,7 +18,7 @@ use crate::proto;
 pub enum CatalogueCommand {
     /// List catalogues and their versions
     List(ListArguments),
-    /// Print a catalogue version as a document that you can apply again
+    /// Print a catalogue version in the format that 'apply' accepts
     #[command(disable_version_flag = true)]
     Show(ShowArguments),
     /// Create a catalogue from a cloud provider's price list, and report the entries that cannot be imported

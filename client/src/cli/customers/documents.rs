@@ -25,7 +25,7 @@ const JOB_WAIT: Duration = Duration::from_secs(1);
 /// Files of documents.
 #[derive(Args, Clone, Debug)]
 pub struct Files {
-    /// YAML files to read. A directory means all *.yaml and *.yml files in it, and - means standard input
+    /// YAML files to read. Pass a directory to read all its *.yaml and *.yml files, or `-` to read standard input
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
     pub files: Vec<PathBuf>,
 }
@@ -220,7 +220,8 @@ impl ApplyReport {
             }
             _ => {
                 out.next(
-                    "fix the rejected documents and apply the files again; repeating completed steps changes nothing",
+                    "fix the rejected documents and apply the files again; the documents that were already applied are \
+                     not affected",
                 );
                 Exit::Failed
             }

@@ -45,15 +45,15 @@ pub struct ImportArguments {
     /// Name of the catalogue to create
     #[arg(long)]
     pub name: CatalogueName,
-    /// First billing cycle of this catalogue version, such as 2026-09. Imports the prices in effect when that cycle
-    /// starts
+    /// Billing cycle in which this catalogue version takes effect, such as 2026-09. The import uses the prices that are
+    /// valid at the start of that cycle
     #[arg(long, value_name = "CYCLE")]
     pub effective: CycleId,
     /// Currency to import. Required if the price list has prices in several currencies
     #[arg(long, value_name = "CODE")]
     pub currency: Option<Currency>,
-    /// File with the previous catalogue version, whose meters are kept. With --apply, defaults to the newest version in
-    /// the cluster
+    /// File with the previous version of the catalogue. The new version keeps its meters. With --apply, the default is
+    /// the newest version in the cluster
     #[arg(long, value_name = "CATALOGUE.yaml")]
     pub after: Option<PathBuf>,
     /// Write the catalogue to this file
@@ -187,7 +187,8 @@ fn show(built: &ImportedCatalogue, out: &Out) {
     let document = &built.document;
     let products: usize = built.origins.iter().map(|origin| origin.products).sum();
     out.say(&format!(
-        "converted {products} products into {} SKUs, {} meters and {} pools in {}; {} rejected, {} tier gaps closed",
+        "converted {products} products into {} SKUs, {} meters and {} free-tier pools, priced in {}; {} entries \
+         rejected, {} gaps between tiers closed",
         document.skus.len(),
         document.meters.len(),
         document.pools.len(),

@@ -19,7 +19,8 @@ pub enum SubscriptionsCommand {
         /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: AccountId,
-        /// Print the subscriptions of the newest contract version as YAML, to copy into the contract file
+        /// Print the subscriptions in the customer's newest contract version as YAML that you can copy into a contract
+        /// file
         #[arg(long)]
         yaml: bool,
     },
@@ -35,10 +36,10 @@ pub enum SubscriptionsCommand {
         /// Subscribe only this account instead of the whole customer
         #[arg(long, value_name = "ACCOUNT")]
         account: Option<String>,
-        /// First paid day, which overrides the plan's trial period
+        /// Date on which the free trial ends and charging starts. Overrides the plan's trial period
         #[arg(long, value_name = "DAY")]
         trial_until: Option<String>,
-        /// Bill one-time fees and fees in advance separately, on the day they fall due
+        /// Issue a separate bill for one-time fees and prepaid fees on the day they are due
         #[arg(long)]
         at_once: bool,
     },
@@ -52,13 +53,13 @@ pub enum SubscriptionsCommand {
         /// New number of seats
         #[arg(long, value_name = "NUMBER")]
         seats: Option<String>,
-        /// How to prorate the change. 'time' charges each plan for its days, 'difference' charges the whole period at
-        /// the new plan, 'full' starts a new period, and 'next' waits for the next period. Defaults to 'time' for an
-        /// upgrade and 'next' for a downgrade
+        /// How to prorate the change. `time` charges each plan for the days it was active. `difference` charges the
+        /// whole period at the new plan's price. `full` starts a new period, with no credit for the old plan. `next`
+        /// delays the change until the next period. Defaults to `time` for an upgrade and `next` for a downgrade
         #[arg(long, value_name = "HOW", value_parser = ["time", "difference", "full", "next"])]
         settle: Option<String>,
     },
-    /// Pause a subscription. The rest of the prepaid period earns a proration credit
+    /// Pause a subscription. The customer receives a proration credit for the rest of the prepaid period
     Pause(Common),
     /// Resume a paused subscription
     Resume(Common),
@@ -66,14 +67,14 @@ pub enum SubscriptionsCommand {
     Cancel {
         #[command(flatten)]
         common: Common,
-        /// When the subscription ends. 'time' ends it as soon as the notice period is over. 'next', the default,
-        /// continues to the end of that billing period
+        /// When to end the subscription. `time` ends it as soon as the notice period is over. `next`, the default,
+        /// keeps it active until the end of the billing period in which the notice period ends
         #[arg(long, value_name = "HOW", value_parser = ["time", "next"])]
         settle: Option<String>,
     },
     /// Withdraw a cancellation that has not taken effect
     Reinstate(Common),
-    /// End a subscription on a given day, without notice. The unused time earns a proration credit
+    /// End a subscription on a given day, without notice. The customer receives a proration credit for the unused time
     End(Common),
 }
 
@@ -86,13 +87,13 @@ pub struct Common {
     /// ID of the subscription, if the customer has several
     #[arg(long, default_value = "main")]
     pub id: String,
-    /// Date of the change in the customer's calendar, such as 2026-09-11. Defaults to today
+    /// Date on which the change takes effect, in the customer's time zone, such as 2026-09-11. Defaults to today
     #[arg(long, value_name = "DAY")]
     pub from: Option<String>,
     /// Preview the cost without changing the subscription
     #[arg(long = "plan", id = "dry_run", visible_alias = "dry-run")]
     pub dry_run: bool,
-    /// Reject the request unless the amount due equals this amount
+    /// Make the change only if it costs exactly this amount, such as the amount that --plan showed
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
     pub expect: Option<String>,
     /// Charge the amount due to the payer's card first, and make the change only if the payment succeeds

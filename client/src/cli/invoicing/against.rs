@@ -74,7 +74,8 @@ pub async fn run(
     let currency = documents.catalogue.currency;
     if currency != bundle.catalogue.currency {
         return Err(Error::invalid(format!(
-            "the bills of {cycle} are in {}, but the catalogue in the files is in {currency}; use a catalogue in {}",
+            "the bills for {cycle} are priced in {}, but the catalogue in your files uses the currency {currency}; use \
+             a catalogue priced in {}",
             bundle.catalogue.currency, bundle.catalogue.currency
         )));
     }
@@ -130,7 +131,8 @@ pub async fn run(
     let issued = bundle.bills.iter().filter(|bill| bill.status == "issued").count();
     let status = if issued == billed.len() { "issued bills" } else { "estimate" };
     out.say(&format!(
-        "priced {} usage counters of {cycle} in {currency} and compared the result with the {status} of {customer}",
+        "priced {} usage counters for billing cycle {cycle} in {currency}, and compared the result with the {status} \
+         of customer {customer}",
         bundle.counters.len()
     ));
     Ok(Exit::Ok)
@@ -149,7 +151,7 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
     let second = |kind: &str| Error::invalid(format!("the files contain two documents of kind {kind}; pass only one"));
     let other = |kind: &str, name: &AccountId| {
         Error::invalid(format!(
-            "the {kind} in the files is for customer '{name}', not to '{customer}'; pass the {kind} of '{customer}'"
+            "the {kind} in the files is for customer '{name}', not for '{customer}'; pass the {kind} of '{customer}'"
         ))
     };
     for placed in placed {

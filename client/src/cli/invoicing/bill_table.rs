@@ -72,7 +72,7 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
     };
     if let Some(refund) = &body.refund {
         return format!(
-            "{}{number}: {} {} are paid back of bill {} for {} ({})",
+            "{}{number}: credit note for {} {} against bill {} of billing cycle {} (reason: {})",
             envelope.status,
             (-body.payable).digits(body.currency),
             body.currency,
@@ -96,7 +96,8 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
 
     match &body.pro_forma {
         Some(group) => out.line(&format!(
-            "{}, pro forma: group {group} comes to {payable} {} for {} (customer {}), owed by nobody",
+            "{}, pro forma: billing group {group} totals {payable} {} for {} (customer {}); for information only, \
+             nothing is owed",
             envelope.status, view.currency, view.cycle, view.customer
         )),
         None => out.line(&headline(body, envelope)),
@@ -137,7 +138,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     let is_shown =
         |balance: &&BalanceView| balance.name.kind == BalanceKind::PoolUnits || !balance.name.is_of_catalogue();
     if body.difference.is_some() && body.lines.is_empty() && !body.balances.is_empty() {
-        out.line("no charges changed; this bill only records the use of balances");
+        out.line("no charges changed; this bill only records changes to balances, such as credits used");
     }
     for balance in view.balances.iter().filter(is_shown) {
         let (before, change) = (balance.before.digits(currency), balance.change.digits(currency));
@@ -148,7 +149,8 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     let total = view.total.digits(currency);
     match &view.exchange {
         Some(exchange) => out.line(&format!(
-            "total {total} {}, at {} since {} (clause {}) {}, payable {payable} {}",
+            "total {total} {}, converted at the exchange rate {} (in effect since {}, clause {}) to {}, payable \
+             {payable} {}",
             exchange.from,
             exchange.rate,
             exchange.since.date(),

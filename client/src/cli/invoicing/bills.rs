@@ -29,7 +29,8 @@ use crate::wire::bills::body_of;
 pub enum BillsCommand {
     /// Estimate the bill that will be issued if no more usage arrives
     Estimate(EstimateArguments),
-    /// Issue an interim bill for an open billing cycle, or a correction for late usage in a closed cycle
+    /// Issue a bill for unbilled usage: an interim bill if the billing cycle is open, or a correction for late usage if
+    /// it is closed
     Issue(close::IssueArguments),
     /// Issue a credit note against a bill, up to the amount that has not been credited yet
     Refund(close::RefundArguments),
@@ -41,9 +42,11 @@ pub enum BillsCommand {
     Explain(ExplainArguments),
     /// Write a bill as an invoice, in a single HTML or PDF file
     Print(invoice::PrintArguments),
-    /// Export a billing cycle's bills and all of their inputs to one file, for 'bills verify'
+    /// Export a billing cycle's bills, with the usage and prices they were computed from, to one file that 'bills
+    /// verify' can check
     Export(verify::ExportArguments),
-    /// Recompute the bills in an exported file offline. Exits with 2 if the results differ
+    /// Recompute the bills in a file written by 'bills export', without contacting the cluster. Exits with 2 if the
+    /// results differ from the exported bills
     Verify(verify::VerifyArguments),
 }
 
@@ -89,7 +92,8 @@ pub struct ShowArguments {
 pub struct EstimateArguments {
     #[command(flatten)]
     pub shown: ShowArguments,
-    /// Show this billing group's pro forma bill instead of the payers' bills. A pro forma bill is for information only
+    /// Show the pro forma bill of this billing group (a set of accounts) instead of the payable bills. A pro forma bill
+    /// is for information only
     #[arg(long, value_name = "GROUP", conflicts_with = "payer")]
     pub pro_forma: Option<GroupName>,
 }
@@ -113,8 +117,8 @@ pub struct ListArguments {
 pub struct ExplainArguments {
     #[command(flatten)]
     pub which: Which,
-    /// Number of the bill to explain. Defaults to the bill issued when the cycle closed, or otherwise to the latest
-    /// bill
+    /// Number of the bill to explain. Defaults to the bill issued when the cycle closed, or to the latest bill if there
+    /// is no such bill
     #[arg(long, value_name = "NUMBER")]
     pub bill: Option<String>,
     /// Number of the line to explain in detail. By default, every line is summarized in one sentence
@@ -175,7 +179,7 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
         show_bills(&reply.bills, by, out)?;
         if reply.bills.is_empty() {
             out.say(&format!(
-                "the pro forma bill of {group} for {} is empty because no usage was recorded",
+                "the pro forma bill of billing group {group} for cycle {} is empty because no usage was recorded",
                 which.cycle
             ));
         }

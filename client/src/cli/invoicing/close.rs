@@ -18,7 +18,8 @@ use crate::proto;
 /// `cycles ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum CyclesCommand {
-    /// Close a billing cycle: set its usage cutoff, then compute and issue its bills
+    /// Close a billing cycle and issue its bills. Usage that arrives after the close is billed separately, as a
+    /// correction
     Close(CloseArguments),
 }
 
@@ -29,7 +30,8 @@ pub struct CloseArguments {
     /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT", group = "whose")]
     pub customer: Option<AccountId>,
-    /// Close the cycle for all customers and wait for the last bill. If interrupted, run the command again to resume
+    /// Close the cycle for all customers and wait until all bills are issued. If interrupted, run the command again to
+    /// resume
     #[arg(long, group = "whose")]
     pub all: bool,
     /// Billing cycle, such as 2024-09
@@ -64,7 +66,7 @@ pub struct RefundArguments {
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
     /// Idempotency key. Repeating the command with the same reference does not credit the bill twice. Defaults to the
-    /// reason
+    /// text of --reason
     #[arg(long, value_name = "NAME", default_value = "")]
     pub reference: String,
 }
@@ -116,8 +118,8 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         }
         if let Some(until) = ended_grace {
             out.say(&format!(
-                "closing the cycle ended its grace period, which would have run until {until}; usage for {cycle} that \
-                 arrives later is billed as a correction"
+                "the cycle was closed before the end of its grace period ({until}); any further usage for {cycle} is \
+                 billed separately, as a correction"
             ));
         }
     }

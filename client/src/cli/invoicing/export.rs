@@ -40,7 +40,7 @@ pub struct ExportArguments {
     /// Directory to write the files to. It must be new or empty
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// File format for tables. Does not apply to journals
+    /// File format of the exported tables. Does not apply to `hledger` and `beancount` journals
     #[arg(long, value_enum, default_value_t = TableFormat::Csv)]
     pub format: TableFormat,
 }
@@ -157,7 +157,10 @@ fn report(manifest: &Manifest, folder: &Path, out: &Out) {
     }
     if manifest.open_customers > 0 {
         let open = count(manifest.open_customers as usize, "customer");
-        out.warn(&format!("{} is not yet closed for {open}; export the cycle again after it closes", manifest.cycle));
+        out.warn(&format!(
+            "billing cycle {} is not yet closed for {open}; export the cycle again after it closes",
+            manifest.cycle
+        ));
     }
 }
 

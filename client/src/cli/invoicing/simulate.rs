@@ -40,18 +40,20 @@ pub struct Simulate {
     /// Billing cycle, such as 2024-09
     #[arg(long, required_unless_present = "against", conflicts_with = "against")]
     pub cycle: Option<CycleId>,
-    /// Price the actual usage of this billing cycle from the cluster, and compare the result with the cycle's bills
+    /// Fetch this billing cycle's actual usage from the cluster, price it with the local files, and compare the result
+    /// with the cycle's bills
     #[arg(long, value_name = "CYCLE", requires = "customer")]
     pub against: Option<CycleId>,
     /// Customer whose usage to price. Requires --against
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
     pub customer: Option<AccountId>,
-    /// Previously issued bills, oldest first, as printed by 'bills show -o json' or 'simulate -o json'. Bills of the
-    /// same cycle are deducted from the result. Bills of earlier cycles determine how much of each balance, such as a
-    /// credit, is already used
+    /// Previously issued bills, oldest first, as printed by 'bills show -o json' or 'simulate -o json'. Amounts already
+    /// billed in the same cycle are deducted from the result. Bills from earlier cycles show how much of each credit or
+    /// other balance is already used
     #[arg(long, value_name = "BILL.json", conflicts_with = "against")]
     pub billed: Vec<PathBuf>,
-    /// Simulate an interim bill of an open cycle. Minimum charges and shortfalls are left for the cycle's final bill
+    /// Simulate an interim bill, which is issued before the billing cycle ends. It omits minimum charges and commitment
+    /// shortfalls, which appear on the cycle's final bill
     #[arg(long, conflicts_with = "against")]
     pub interim: bool,
     /// How to group the charges in the table
@@ -82,7 +84,7 @@ pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<E
     match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
         (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
         (_, _, Some(cycle), usage) => of_files(arguments, cycle, usage.as_deref(), out),
-        _ => Err(Error::invalid("simulate requires either --cycle, or both --against and --customer")),
+        _ => Err(Error::invalid("'simulate' requires either --cycle, or both --against and --customer")),
     }
 }
 
@@ -189,8 +191,8 @@ fn warn_of_history(bodies: &[BillBody], out: &Out) {
     if !names.is_empty() {
         let names = Vec::from_iter(names).join(", ");
         out.warn(&format!(
-            "the simulation assumes that earlier cycles used none of these balances: {names}; pass the earlier bills \
-             with --billed"
+            "the simulation assumes that these balances were unused before this billing cycle: {names}; to account for \
+             earlier use, pass the earlier bills with --billed"
         ));
     }
 }
@@ -208,7 +210,9 @@ fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocument
         Document::Catalogue(_) | Document::Contract(_) | Document::Plan(_) => None,
     });
     let (Some(hierarchy), None) = (hierarchies.next(), hierarchies.next()) else {
-        return Err(Error::invalid("simulate requires exactly one hierarchy in the files; pass its file with -f"));
+        return Err(Error::invalid(
+            "'simulate' requires exactly one Hierarchy document; pass one hierarchy file with -f",
+        ));
     };
     let catalogue = documents.iter().filter_map(|placed| match &placed.document {
         Document::Catalogue(document) if document.name == hierarchy.catalogue && document.effective <= cycle => {
@@ -218,7 +222,8 @@ fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocument
     });
     let Some(catalogue) = catalogue.max_by_key(|document| document.effective) else {
         return Err(Error::invalid(format!(
-            "the files contain no version of catalogue '{}' that is effective in {cycle}; pass its file with -f",
+            "the files contain no version of catalogue '{}' that is effective in billing cycle {cycle}; pass that \
+             version's file with -f",
             hierarchy.catalogue
         )));
     };

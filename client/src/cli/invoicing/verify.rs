@@ -28,7 +28,7 @@ pub struct ExportArguments {
     /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Export only this payer's bill. The file still contains the usage counters of the whole hierarchy
+    /// Export only this payer's bill. The file still contains the usage totals of all the customer's accounts
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
     /// Billing cycle to export, such as 2024-09. If the cycle has no issued bills, the estimate is exported

@@ -220,16 +220,18 @@ impl Ids {
             let count = ids.count();
             if count > all {
                 return Err(Error::invalid(format!(
-                    "{name}: about {count} record IDs belong to shard {shard}, which can store only {all} IDs for \
-                     deduplication; push the file with --by-line (an edited file is then counted again in full), or \
-                     increase the cluster's memory for IDs (ids_bytes_max); nothing was sent"
+                    "{name}: nothing was sent because the file has too many record IDs to deduplicate. Shard {shard} \
+                     would receive about {count} IDs, but can store only {all} (set by `ids_bytes_max` when the shard \
+                     was created). Push the file with --by-line, and do not edit it afterwards, because an edited file \
+                     is counted again in full"
                 )));
             }
             if count > left {
                 warning = Some(format!(
-                    "{name}: about {count} record IDs belong to shard {shard}, which has room for only {left} more of \
-                     {all} IDs. New IDs will evict the oldest IDs of the largest producer, and usage that old will \
-                     then be rejected with ID_TOO_OLD; --by-line uses no memory for IDs"
+                    "{name}: shard {shard} is running out of memory for deduplication. The file has about {count} \
+                     record IDs for it, but only {left} more fit (capacity {all}). The shard will forget its largest \
+                     producer's oldest IDs, and reject that producer's usage from the same period with ID_TOO_OLD. To \
+                     avoid this, push large files with --by-line"
                 ));
             }
         }

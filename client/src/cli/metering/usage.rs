@@ -20,10 +20,10 @@ const PAGE: u32 = 5_000;
 /// `usage ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum UsageCommand {
-    /// Send usage records from a JSON Lines file or a CSV file with a header. Each record is counted once per
-    /// --producer, even if it is sent again or appears in several files
+    /// Send usage records from a JSON Lines file or a CSV file with a header. A record that the same producer
+    /// (--producer) sends again is counted only once, even if it is in a different file
     Push(PushArguments),
-    /// Show a customer's usage counters for a billing cycle
+    /// Show a customer's usage totals (counters) for a billing cycle
     Get(GetArguments),
 }
 

@@ -20,19 +20,19 @@ use crate::proto::{
 /// The verbs of `bank`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum BankCommand {
-    /// Create a SEPA file with the planned direct debits or cash refunds
+    /// Create a SEPA file with the direct debits or cash refunds that are waiting to be sent to the bank
     File(BankFileArguments),
     /// Import bank statements. Entries that were already imported are skipped
     Import {
         /// Bank statements in camt.053 format, oldest first
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Confirm that the statements are for one of your bank accounts that no earlier statement or bank file has
-        /// used
+        /// Confirm that the statements are for an additional bank account of yours. Required if the account appears in
+        /// no earlier statement or bank file
         #[arg(long)]
         new_account: bool,
-        /// Confirm that these are additional statements, although statements with the same date and balances were
-        /// already imported
+        /// Confirm that the statements contain new entries, even though their dates and balances match statements that
+        /// were already imported
         #[arg(long)]
         further: bool,
     },
@@ -49,20 +49,20 @@ pub enum BankCommand {
         /// ID of the payer account. Defaults to the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         payer: Option<AccountId>,
-        /// Mark the entry as unrelated to any payer, such as rent or interest
+        /// Mark the statement entry as unrelated to any payer, for example if it is rent or interest
         #[arg(long, conflicts_with_all = ["customer", "payer", "items"])]
         other: bool,
         /// Mark the entry as a payout from the payment provider
         #[arg(long, conflicts_with_all = ["customer", "payer", "items", "other"])]
         provider: bool,
-        /// Match the entry to this payment or its return. If the entry is the total of several payments, repeat the
-        /// option for each
+        /// Match the statement entry to this payment, or to the bank's return of this payment. If the entry covers
+        /// several payments, repeat the option for each payment
         #[arg(long, value_name = "ID", conflicts_with_all = ["customer", "payer", "items", "other", "provider"])]
         payment: Vec<String>,
-        /// Match the entry to the total of one day's payments in this bank file
+        /// Match the statement entry to this SEPA file. The entry must be the total of the file's payments for one day
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
-        /// Undo an incorrect match. Its postings are reversed and the entry becomes unmatched
+        /// Undo an incorrect match. The ledger postings are reversed, and the statement entry becomes unmatched again
         #[arg(long)]
         undo: bool,
     },
@@ -134,7 +134,8 @@ async fn file(client: &Client, arguments: BankFileArguments, out: &Out) -> Resul
 
     if file.payments > 0 {
         let remedy = format!(
-            "bank file {} was created in the cluster; run the command again with the same name and a different --out",
+            "bank file {} was still created in the cluster; to save it, run the command again with the same name and a \
+             different --out path",
             file.name
         );
         target.write(&path, &file.xml).map_err(|error| Error::invalid(format!("{}; {remedy}", failed(error))))?;

@@ -30,7 +30,7 @@ pub enum EndpointsCommand {
         /// secrets for 24 hours
         #[arg(long, value_name = "N")]
         round: Option<u32>,
-        /// Pause delivery. The endpoint keeps its position in the event feed
+        /// Pause webhook delivery. When you turn the endpoint on again, delivery continues where it stopped
         #[arg(long)]
         off: bool,
     },
@@ -41,7 +41,7 @@ pub enum EndpointsCommand {
         /// Name of the webhook endpoint
         name: String,
     },
-    /// Resend an event, and all later events in the same slot, to a webhook endpoint
+    /// Resend an event to a webhook endpoint, along with all later events of the customers in the same partition (slot)
     Replay {
         /// Name of the webhook endpoint
         name: String,
@@ -83,7 +83,10 @@ pub async fn run(command: EndpointsCommand, globals: &Globals, out: &Out) -> Res
             if out.is_json() {
                 out.json(&endpoint);
             }
-            out.line(&format!("{} will receive {from} and all later events in the same slot again", endpoint.name));
+            out.line(&format!(
+                "{} will receive {from} again, followed by all later events in the same customer partition (slot)",
+                endpoint.name
+            ));
         }
     }
     Ok(Exit::Ok)

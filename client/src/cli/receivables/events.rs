@@ -19,7 +19,8 @@ pub enum EventsCommand {
         /// Show results for this customer only
         #[arg(long, value_name = "ACCOUNT")]
         customer: Option<AccountId>,
-        /// Show only the customer's events after this event number, which is the last part of an event ID
+        /// Show only events after this event number. The number is the last part of an event ID, such as 5 in
+        /// `evt_17_1_5`. Requires --customer
         #[arg(long, value_name = "N", requires = "customer")]
         after: Option<u64>,
         /// Include only events of these types. A trailing * matches any text, as in 'payment.*'
@@ -28,7 +29,7 @@ pub enum EventsCommand {
         /// First day to include, in UTC
         #[arg(long, value_name = "DAY")]
         from: Option<String>,
-        /// Day on which the range ends, exclusive, in UTC
+        /// End date in UTC. This day is not included
         #[arg(long, value_name = "DAY")]
         until: Option<String>,
     },

@@ -23,7 +23,7 @@ pub enum JournalCommand {
         /// First day to include, in UTC
         #[arg(long, value_name = "DAY")]
         from: Date,
-        /// Day on which the range ends, exclusive, in UTC
+        /// End date in UTC. This day is not included
         #[arg(long, value_name = "DAY")]
         until: Date,
         /// Output format of the journal
@@ -47,7 +47,7 @@ pub async fn run(command: JournalCommand, globals: &Globals, out: &Out) -> Resul
     let request = JournalRequest { from, until, dialect, by, is_bounded: false };
     let text = journal(globals.connect().await?, Offload::in_place(), request).await?;
     if until > today {
-        out.warn(&format!("{today} has not ended in UTC, so the journal is not final"));
+        out.warn(&format!("today ({today}) has not ended in UTC, so the journal is not final"));
     }
 
     let failed = |name: &str, error: io::Error| Error::invalid(format!("cannot write {name}: {error}"));

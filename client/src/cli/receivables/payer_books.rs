@@ -37,7 +37,7 @@ pub enum PayersCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Change a payer's collection policy, or advance the payer to a dunning level that requires manual action
+    /// Change a payer's collection policy, or manually advance the payer to the next dunning level
     Set {
         #[command(flatten)]
         whose: PayerArguments,
@@ -50,7 +50,7 @@ pub enum PayersCommand {
     },
     /// Place a hold that pauses collection and dunning for a payer
     Hold {
-        /// Name for the hold, which you use to release it
+        /// Name for the new hold. Pass the same name to 'payers release' to end the hold early
         name: String,
         #[command(flatten)]
         whose: PayerArguments,
@@ -70,12 +70,13 @@ pub enum PayersCommand {
     },
     /// Write off the unpaid amount of bills or other ledger items
     WriteOff(ItemArguments),
-    /// Confirm that disputed items are owed, so that collection resumes
+    /// Confirm that the payer still owes disputed bills or other ledger items, so that their collection resumes
     Uphold(ItemArguments),
     /// Migrate open items, unapplied cash and payment methods from another system
     Import {
-        /// CSV file with the columns customer, payer and name. Add amount, currency and due for an opening balance, or
-        /// kind, token, iban, holder, mandate and signed for a payment method
+        /// CSV file with one opening balance or payment method per row. All rows use the columns `customer`, `payer`
+        /// and `name`. An opening balance also uses `amount`, `currency` and `due`. A payment method uses `kind`,
+        /// `token`, `iban`, `holder`, `mandate` and `signed`
         #[arg(short, long, value_name = "FILE")]
         file: PathBuf,
     },

@@ -109,7 +109,8 @@ async fn send(client: &Client, row: Row) -> Result<bool, Error> {
     let is_opening = !amount.is_empty() || !due.is_empty();
     if !is_instrument && !is_opening {
         return Err(Error::invalid(
-            "the row has neither an amount for an opening balance nor a kind for a payment method",
+            "the row is neither an opening balance nor a payment method; fill in the `amount` column for an opening \
+             balance, or the `kind` column for a payment method",
         ));
     }
 

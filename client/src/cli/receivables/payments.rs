@@ -58,7 +58,8 @@ pub enum PaymentsCommand {
         /// Currency of the amount. Defaults to the currency of the payer's receivables ledger
         #[arg(long, value_name = "CODE")]
         currency: Option<String>,
-        /// Record the payment as part of a bank statement entry instead of as cash
+        /// Record the payment as a bank transfer instead of cash, for example to split one transfer between payers.
+        /// Then match it to its statement entry with 'bank place --payment'
         #[arg(long)]
         bank: bool,
     },
@@ -78,7 +79,8 @@ pub enum PaymentsCommand {
         /// Record a refund that was already paid outside Reckoner. No money is sent
         #[arg(long)]
         by_hand: bool,
-        /// Record a refund already sent by bank transfer; match it with 'bank place --payment'
+        /// Record a refund that you already sent by bank transfer. Then match it to its statement entry with 'bank
+        /// place --payment'
         #[arg(long)]
         bank: bool,
     },
@@ -89,8 +91,9 @@ pub enum PaymentsCommand {
         payment: String,
         #[command(flatten)]
         whose: PayerArguments,
-        /// Outcome of the payment. 'refused' means declined, 'lost' means that the payment never took place,
-        /// 'not_returned' reverses a return, and 'disputed' corrects the payment's dispute fees
+        /// Outcome of the payment. Use `refused` for a decline, and `lost` if the payment never took place. Use
+        /// `not_returned` to undo a return that you reported by mistake, and `disputed` with --fee to correct the
+        /// dispute fees
         #[arg(long, value_parser = ["received", "refused", "returned", "lost", "not_returned", "disputed"])]
         outcome: String,
         /// The bank's reason code for a decline or return, such as AM04
@@ -100,7 +103,8 @@ pub enum PaymentsCommand {
         #[arg(long, value_name = "AMOUNT")]
         fee: Option<String>,
     },
-    /// Recover the payments made since the backup, after a restore. Exits with 2 if some cannot be recovered
+    /// After restoring a backup, recover the payments that were made since the backup was created. Exits with 2 if some
+    /// payments cannot be recovered
     Reconcile {
         /// All SEPA files that were created since the backup
         #[arg(long, value_name = "FILE", num_args = 1..)]
@@ -108,7 +112,7 @@ pub enum PaymentsCommand {
         /// Resume payments and webhooks after the reconciliation
         #[arg(long)]
         resume: bool,
-        /// Resume even if some payments could not be recovered
+        /// With --resume, resume payments and webhooks even if some payments could not be recovered
         #[arg(long, requires = "resume")]
         despite: bool,
     },
@@ -170,10 +174,14 @@ async fn reconcile(client: &Client, request: ReconcileRequest, out: &Out) -> Res
     out.line(&format!("{} read, {} recovered; payments and webhooks {state}", reply.read, reply.taken_in));
 
     match (reply.held, reply.problems.is_empty()) {
-        (true, true) => {
-            out.next("run the same command with --resume, once it includes all bank files created since the backup")
-        }
-        (true, false) => out.next("fix the reported problems, or run the same command with --resume --despite"),
+        (true, true) => out.next(
+            "check that --bank-file lists every bank file created since the backup, then run the same command with \
+             --resume",
+        ),
+        (true, false) => out.next(
+            "fix the reported problems, or add --resume --despite to resume without the payments that were not \
+             recovered",
+        ),
         (false, _) => {}
     }
     Ok(if reply.problems.is_empty() { Exit::Ok } else { Exit::Differences })

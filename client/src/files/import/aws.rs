@@ -150,7 +150,7 @@ impl<'a> Reader<'a> {
         for (kind, products) in &self.offer.terms.left_out {
             let spot = Spot::new(self.file, format!("terms.{kind}"));
             let message = format!(
-                "{kind} terms of {products} products were skipped because a catalogue contains only on-demand prices"
+                "skipped the `{kind}` prices of {products} products because only on-demand prices are imported"
             );
             self.list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
         }
@@ -158,9 +158,10 @@ impl<'a> Reader<'a> {
         for (sku, own) in &self.offer.terms.on_demand.0 {
             let spot = Spot::new(self.file, format!("terms.OnDemand.{sku}"));
             if terms.insert(sku, own).is_some() {
-                self.list
-                    .notes
-                    .push(Note::refused(&spot, format!("the terms of {sku} appear twice; the last entry is used")));
+                self.list.notes.push(Note::refused(
+                    &spot,
+                    format!("the prices (`terms`) of product {sku} appear twice; the last entry is used"),
+                ));
             }
         }
         let mut seen = BTreeSet::new();
@@ -170,7 +171,7 @@ impl<'a> Reader<'a> {
                 let why = if product.sku == *key {
                     "the entry appears twice"
                 } else {
-                    "the sku field does not match the key"
+                    "the `sku` field does not match the product's key"
                 };
                 self.list.notes.push(Note::refused(&spot, format!("product {key}: {why} ('{}')", product.sku)));
                 terms.remove(key.as_str());
@@ -187,16 +188,20 @@ impl<'a> Reader<'a> {
         }
         for sku in terms.keys().filter(|sku| !seen.contains(**sku)) {
             let spot = Spot::new(self.file, format!("terms.OnDemand.{sku}"));
-            self.list.notes.push(Note::refused(&spot, format!("the file has a price for {sku} but no such product")));
+            self.list.notes.push(Note::refused(
+                &spot,
+                format!("the file has a price for product {sku}, but does not define that product"),
+            ));
         }
     }
 
     fn product(&mut self, sku: &str, product: &Product, terms: &Pairs<Term>, spot: &Spot) {
         let named = |name: &str| product.attributes.get(name).filter(|value| !value.is_empty()).cloned();
         let Some(usage_type) = named("usagetype") else {
-            self.list
-                .notes
-                .push(Note::refused(spot, format!("product {sku} has no usagetype, so no usage can match it")));
+            self.list.notes.push(Note::refused(
+                spot,
+                format!("product {sku} has no `usagetype` attribute, so no usage can match it"),
+            ));
             return;
         };
         let (key, term) = match self.term_in_force(sku, terms) {
@@ -243,17 +248,22 @@ impl<'a> Reader<'a> {
         if let Some((at, key, _)) = dated.get(split).filter(|_| split > 0) {
             let inside = if *at < end { ", which is inside the cycle" } else { "" };
             let spot = Spot::new(self.file, format!("terms.OnDemand.{sku}.{key}"));
-            let message =
-                format!("another price of {sku} takes effect at {at}{inside}; import it with a later --effective");
+            let message = format!(
+                "product {sku} has a newer price that takes effect at {at}{inside}; to use that price, import the file \
+                 again with a later --effective cycle"
+            );
             self.list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
         }
         match &dated[..split] {
             [.., (before, one, _), (at, two, _)] if before == at => {
-                Err(format!("two prices, {one} and {two}, take effect at the same time, {at}"))
+                Err(format!("the prices {one} and {two} both take effect at {at}"))
             }
             [.., (_, key, term)] => Ok((key, term)),
             [] => Err(match dated.first() {
-                Some((at, ..)) => format!("its price takes effect at {at}, after the start of {}", self.effective),
+                Some((at, ..)) => format!(
+                    "the product's first price takes effect at {at}, after the start of billing cycle {}",
+                    self.effective
+                ),
                 None => "it has no on-demand price".to_owned(),
             }),
         }
@@ -266,7 +276,7 @@ impl<'a> Reader<'a> {
         for (key, dimension) in &term.dimensions.0 {
             if unit.is_some_and(|unit| unit != dimension.unit) {
                 return Err(format!(
-                    "its ranges use different units, {} and {}",
+                    "the product's price tiers use different units, {} and {}",
                     unit.unwrap_or_default(),
                     dimension.unit
                 ));
@@ -274,7 +284,7 @@ impl<'a> Reader<'a> {
             unit = Some(&dimension.unit);
             let rate = dimension.prices.get(currency.as_str()).ok_or_else(|| {
                 let others: Vec<&str> = dimension.prices.0.iter().map(|(code, _)| code.as_str()).collect();
-                format!("range {key} has no price in {currency}, only in {}", others.join(", "))
+                format!("price tier {key} has no price in {currency}, only in {}", others.join(", "))
             })?;
             let rate = rate.parse::<Rate>().map_err(|bad| format!("pricePerUnit of {key}: {bad}"))?;
             let quantity =
@@ -290,7 +300,8 @@ impl<'a> Reader<'a> {
                     Ok(ProductPrice::Pool { unit, units: *units, skus: dimension.applies_to.clone() })
                 }
                 _ => {
-                    Err("it applies to other products, but is not a single free range from 0 to a fixed limit"
+                    Err("a price that applies to other products (`appliesTo`) can be imported only if it is a single \
+                         free tier from 0 to a fixed limit"
                         .to_owned())
                 }
             };

@@ -91,15 +91,16 @@ fn gaps_are_closed_and_what_has_no_price_is_refused() {
         &[offer(&products, |_| ())],
         &["CLOSED"],
         &[
-            "Refused products.BARE: product BARE has no usagetype",
+            "Refused products.BARE: product BARE has no `usagetype`",
             "Refused terms.OnDemand.ENDS.ENDS.T: product ENDS: \
-             its last range ends at 20000, so higher quantities have no price",
+             the last price tier ends at quantity 20000, so higher quantities have no price",
             "Refused terms.OnDemand.GAP.GAP.T: product GAP: units between 20000 and 20002 have no price",
-            "Refused terms.OnDemand.LATE.LATE.T: product LATE: its first range begins at 5",
-            "Refused terms.OnDemand.OVER.OVER.T: product OVER: ranges overlap: one ends at 20000, another begins at 19999",
+            "Refused terms.OnDemand.LATE.LATE.T: product LATE: the first price tier begins at quantity 5",
+            "Refused terms.OnDemand.OVER.OVER.T: product OVER: \
+             two price tiers overlap: one ends at quantity 20000, but the next begins at 19999",
             "Refused terms.OnDemand.WORD.WORD.T: product WORD: pricePerUnit of R0: 'free' is not a decimal number",
-            "Closed terms.OnDemand.CLOSED.CLOSED.T: a range ends at 20000 and the next begins at 20001; \
-             the gap was closed by starting the next range at 20000",
+            "Closed terms.OnDemand.CLOSED.CLOSED.T: a price tier ends at quantity 20000 and the next begins at 20001; \
+             the gap was closed by starting the next tier at 20000",
         ],
     );
     assert_eq!(document.prices[0].tiers[0].up_to.as_deref(), Some("20000"));
@@ -119,17 +120,17 @@ fn the_price_in_force_when_the_cycle_begins_counts() {
     let older = [("2026-09-01T00:00:00Z", "0-Inf@2"), ("2026-01-01T00:00:00Z", "0-Inf@1")];
     assert_eq!(rate(check(&[with(&older)], &["A"], &[])), "2");
     let inside = [("2026-01-01T00:00:00Z", "0-Inf@1"), ("2026-09-15T00:00:00Z", "0-Inf@2")];
-    let note = "LeftOut terms.OnDemand.A.A.1: another price of A takes effect at 2026-09-15T00:00:00Z, \
+    let note = "LeftOut terms.OnDemand.A.A.1: product A has a newer price that takes effect at 2026-09-15T00:00:00Z, \
                 which is inside the cycle";
     assert_eq!(rate(check(&[with(&inside)], &["A"], &[note])), "1");
     let refused = "Refused products.A: product A: ";
     check(
         &[with(&[("2026-09-02T00:00:00Z", "0-Inf@1")])],
         &[],
-        &[&format!("{refused}its price takes effect at 2026-09-02")],
+        &[&format!("{refused}the product's first price takes effect at 2026-09-02")],
     );
     let twice = [("2026-01-01T00:00:00Z", "0-Inf@1"), ("2026-01-01T00:00:00Z", "0-Inf@2")];
-    check(&[with(&twice)], &[], &[&format!("{refused}two prices, A.0 and A.1, take effect at the same time")]);
+    check(&[with(&twice)], &[], &[&format!("{refused}the prices A.0 and A.1 both take effect at")]);
     check(&[with(&[("soon", "0-Inf@1")])], &[], &[&format!("{refused}effectiveDate: 'soon' is not a time")]);
     check(&[with(&[])], &[], &[&format!("{refused}it has no on-demand price")]);
 }
@@ -153,9 +154,10 @@ fn products_of_one_usage_type_are_told_apart_or_refused() {
         &[offer(&clash, |_| ())],
         &["C"],
         &[
-            "Refused products.A: product A cannot be distinguished from B: \
-             both price usage type box of service Svc (operation Run, region any)",
-            "Refused products.B: product B cannot be distinguished from A",
+            "Refused products.A: product A cannot be distinguished from product B: \
+             both have the same attributes and apply to the same usage \
+             (usage type box, service Svc, operation Run, region any)",
+            "Refused products.B: product B cannot be distinguished from product A",
         ],
     );
     // The same data transfer stands in the lists of several services.
@@ -165,19 +167,19 @@ fn products_of_one_usage_type_are_told_apart_or_refused() {
         offer["terms"]["OnDemand"]["P"]["P.T"] = term("2026-01-01T00:00:00Z", "0-100@0");
         offer["terms"]["OnDemand"]["P"]["P.T"]["priceDimensions"]["R0"]["appliesTo"] = json!(["B"]);
     };
-    let note = "Repeated products.B: product B has the same usage, price and unit as A";
+    let note = "Repeated products.B: product B has the same usage, price and unit as product A";
     let document = check(&[offer(&one, |_| ()), offer(&two, pool)], &["A"], &[note]);
     assert_eq!(document.pools[0].skus, ["A"], "the pool applies to what stands for its product");
     check(
         &[offer(&one, |_| ()), offer(&one, |_| ())],
         &["A"],
-        &["Repeated products.A: product A also appears, with identical details, at"],
+        &["Repeated products.A: product A is listed twice with identical details; the first entry is at"],
     );
     let other = [("A", "out - us", "0-Inf@3")];
     check(
         &[offer(&one, |_| ()), offer(&other, |_| ())],
         &["A"],
-        &["Refused products.A: product A also appears, with different details"],
+        &["Refused products.A: product A is listed twice with different details"],
     );
 }
 
@@ -194,19 +196,27 @@ fn pools_are_free_and_have_an_end_and_products() {
     check(
         &[with("0-100@1", json!(["A"]))],
         &["A"],
-        &[&format!("{refused}product P: it applies to other products, but is not")],
+        &[&format!("{refused}product P: a price that applies to other products (`appliesTo`) can be")],
     );
     check(
         &[with("0-Inf@0", json!(["A"]))],
         &["A"],
-        &[&format!("{refused}product P: it applies to other products, but is not")],
+        &[&format!("{refused}product P: a price that applies to other products (`appliesTo`) can be")],
     );
-    check(&[with("0-100@0 100-Inf@1", json!(["A"]))], &["A"], &[&format!("{refused}product P: it applies")]);
-    check(&[with("0-100@0", json!(["X"]))], &["A"], &[&format!("{refused}pool P: none of the products")]);
-    let note = "Taken terms.OnDemand.P.P.T: pool P applies to products that are not in the catalogue: X";
+    check(&[with("0-100@0 100-Inf@1", json!(["A"]))], &["A"], &[&format!("{refused}product P: a price that applies")]);
+    check(
+        &[with("0-100@0", json!(["X"]))],
+        &["A"],
+        &[&format!("{refused}pool P: the catalogue contains none of the products")],
+    );
+    let note = "Taken terms.OnDemand.P.P.T: free-tier pool P applies to products that are not in the catalogue: X";
     check(&[with("0-100@0", json!(["X", "A"]))], &["A"], &[note]);
     // A product of its own where nothing is named that it applies to.
-    check(&[with("0-100@0", json!([]))], &["A"], &[&format!("{refused}product P: its last range ends at 100")]);
+    check(
+        &[with("0-100@0", json!([]))],
+        &["A"],
+        &[&format!("{refused}product P: the last price tier ends at quantity 100")],
+    );
 }
 
 #[test]
@@ -221,10 +231,10 @@ fn what_is_no_on_demand_price_is_left_out_and_told() {
         &[offer(&[("A", "a - -", "0-Inf@1")], change)],
         &["A"],
         &[
-            "Refused products.OTHER: product OTHER: the sku field does not match the key ('ELSE')",
-            "Refused terms.OnDemand.STRAY: the file has a price for STRAY but no such product",
+            "Refused products.OTHER: product OTHER: the `sku` field does not match the key ('ELSE')",
+            "Refused terms.OnDemand.STRAY: the file has a price for product STRAY, but does not define that product",
             "LeftOut products.NONE: product NONE has no on-demand price",
-            "LeftOut terms.Reserved: Reserved terms of 2 products",
+            "LeftOut terms.Reserved: skipped the `Reserved` prices of 2 products",
         ],
     );
 }
@@ -258,7 +268,8 @@ fn names_that_a_catalogue_cannot_hold_are_refused() {
         &[
             "Refused products.A: product A: usage_type 'a*b' contains *",
             "Refused products.B: product B: operation 'Run*' contains *",
-            "Refused terms.OnDemand.C.C.T: product C: rate 2000000000 with no upper bound is outside",
+            "Refused terms.OnDemand.C.C.T: product C: \
+             the price tier with the rate 2000000000 (with no upper bound) is outside",
         ],
     );
 }
@@ -275,7 +286,7 @@ fn meters_of_the_version_before_stay_as_they_are() {
     assert!(
         built.notes[0]
             .message
-            .contains("attribute os, which meter Svc/a in the previous catalogue version does not keep")
+            .contains("`os` is needed to distinguish this product from others, but the existing meter Svc/a does not")
     );
     assert_eq!(
         reckoner_shard::pricing::catalogue::Catalogue::compile(&before).unwrap().check_successor(&built.document),

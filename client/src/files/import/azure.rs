@@ -216,7 +216,7 @@ mod tests {
         assert!(
             refused.len() == 2
                 && refused[0].contains("two prices, 0.02 and 0.03")
-                && refused[1].contains("begins at 5"),
+                && refused[1].contains("begins at quantity 5"),
             "{refused:?}"
         );
     }

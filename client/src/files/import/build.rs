@@ -121,7 +121,7 @@ fn distinct(items: Vec<Item>, notes: &mut Vec<Note>) -> BTreeMap<String, Item> {
         let same = Item { spot: first.spot.clone(), ..item.clone() } == *first;
         let (what, word) = if same { (Treatment::Repeated, "identical") } else { (Treatment::Refused, "different") };
         let message = format!(
-            "product {} also appears, with {word} details, at {} of {}",
+            "product {} is listed twice with {word} details; the first entry is at {} in file {}",
             item.sku, first.spot.location, first.spot.file
         );
         notes.push(Note::new(what, &item.spot, message));
@@ -297,13 +297,13 @@ impl Meters {
         let own =
             (before.service.as_str(), before.usage_type.as_str()) == (item.service.as_str(), item.usage_type.as_str());
         if !own || before.aggregation != Aggregation::Sum {
-            return Err(format!("meter {id} in the previous catalogue version measures different usage"));
+            return Err(format!("the previous catalogue version already uses the meter name {id} for different usage"));
         }
         match attributes.iter().find(|name| !before.attributes.contains(name)) {
             None => Ok(()),
             Some(name) => Err(format!(
-                "it differs from other products by attribute {name}, which meter {id} in the previous catalogue \
-                 version does not keep, and meters cannot be changed"
+                "the attribute `{name}` is needed to distinguish this product from others, but the existing meter {id} \
+                 does not record it. A meter from the previous catalogue version cannot be changed"
             )),
         }
     }
@@ -325,7 +325,8 @@ fn drop_ambiguous(
         let (one, other) = (&items[*first], &items[*second]);
         if alike(one, other) {
             if out.insert(*second) {
-                let message = format!("product {} has the same usage, price and unit as {}", other.sku, one.sku);
+                let message =
+                    format!("product {} has the same usage, price and unit as product {}", other.sku, one.sku);
                 notes.push(Note::new(Treatment::Repeated, &other.spot, message));
                 alias.insert(other.sku.clone(), one.sku.clone());
             }
@@ -343,8 +344,8 @@ fn drop_ambiguous(
 fn clash(own: &Item, rival: &Item) -> String {
     let word = |text: &Option<String>| text.clone().unwrap_or_else(|| "any".to_owned());
     format!(
-        "product {} cannot be distinguished from {}: both price usage type {} of service {} (operation {}, region {}), \
-         and no attribute differs",
+        "product {} cannot be distinguished from product {}: both have the same attributes and apply to the same usage \
+         (usage type {}, service {}, operation {}, region {})",
         own.sku,
         rival.sku,
         own.usage_type,
@@ -386,7 +387,7 @@ fn pools_of(
                 Some(format!("its size of {} units is out of range", pool.units))
             }
             _ if check_name("pool", &pool.id).is_err() => Some("its ID is not a valid name".to_owned()),
-            [] => Some("none of the products that it applies to is in the catalogue".to_owned()),
+            [] => Some("the catalogue contains none of the products that these free units apply to".to_owned()),
             [_] => None,
             several => Some(format!("its products use different units: {}", several.join(", "))),
         };
@@ -413,14 +414,18 @@ fn told(pool: &Pool, units: &BTreeSet<&str>, missing: &[&str], notes: &mut Vec<N
     let spot: &Spot = &pool.spot;
     if let Some(unit) = units.iter().find(|unit| **unit != pool.unit) {
         let message = format!(
-            "pool {} is measured in {}, but its products are measured in {unit}; the pool was imported as {} {unit}",
+            "free-tier pool {} uses the unit {}, but its products use the unit {unit}; the pool was imported as {} \
+             {unit}",
             pool.id, pool.unit, pool.units
         );
         notes.push(Note::new(Treatment::Taken, spot, message));
     }
     if !missing.is_empty() {
-        let message =
-            format!("pool {} applies to products that are not in the catalogue: {}", pool.id, missing.join(", "));
+        let message = format!(
+            "free-tier pool {} applies to products that are not in the catalogue: {}",
+            pool.id,
+            missing.join(", ")
+        );
         notes.push(Note::new(Treatment::Taken, spot, message));
     }
 }

@@ -19,14 +19,17 @@ pub struct Range {
 /// The tiers of a ladder, and a sentence for each gap that was closed; or why there is none.
 pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String> {
     if ranges.len() > TIERS_MAX {
-        return Err(format!("it has {} ranges, but the limit is {TIERS_MAX}", ranges.len()));
+        return Err(format!("the price has {} tiers, but the limit is {TIERS_MAX}", ranges.len()));
     }
 
     // The ladder must begin at zero.
     ranges.sort_by_key(|range| (range.begin, range.end.is_none(), range.end));
-    let first = ranges.first().ok_or("it has no range with a price")?;
+    let first = ranges.first().ok_or("the product has no price tiers")?;
     if !first.begin.is_zero() {
-        return Err(format!("its first range begins at {}, so lower quantities have no price", first.begin));
+        return Err(format!(
+            "the first price tier begins at quantity {}, so lower quantities have no price",
+            first.begin
+        ));
     }
 
     let (mut tiers, mut closed) = (Vec::with_capacity(ranges.len()), Vec::new());
@@ -34,18 +37,24 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
     for range in &ranges {
         // Each range must begin where the previous one ended; a gap of exactly one unit is closed.
         let Some(end) = reached else {
-            return Err(format!("an unbounded range is followed by a range that begins at {}", range.begin));
+            return Err(format!(
+                "a price tier with no upper bound is followed by another tier, which begins at quantity {}",
+                range.begin
+            ));
         };
         if range.begin < end {
-            return Err(format!("ranges overlap: one ends at {end}, another begins at {}", range.begin));
+            return Err(format!(
+                "two price tiers overlap: one ends at quantity {end}, but the next begins at {}",
+                range.begin
+            ));
         }
         if range.begin > end {
             if end.checked_add(Quantity::ONE) != Some(range.begin) {
                 return Err(format!("units between {end} and {} have no price", range.begin));
             }
             closed.push(format!(
-                "a range ends at {end} and the next begins at {}; the gap was closed by starting the next range at \
-                 {end}",
+                "a price tier ends at quantity {end} and the next begins at {}; the gap was closed by starting the \
+                 next tier at {end}",
                 range.begin
             ));
         }
@@ -53,7 +62,7 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
         // The range must not be empty, and its numbers must fit a price.
         if range.end.is_some_and(|own| own <= end) {
             return Err(format!(
-                "a range that begins at {} and ends at {} is empty",
+                "the price tier from quantity {} to {} is empty",
                 range.begin,
                 range.end.unwrap_or_default()
             ));
@@ -61,7 +70,8 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
         if range.rate < Rate::ZERO || range.rate > RATE_MAX || range.end.is_some_and(|end| end > BOUND_MAX) {
             let end = range.end.map_or("with no upper bound".to_owned(), |end| format!("up to {end}"));
             return Err(format!(
-                "rate {} {end} is outside the limits of a price (rates from 0 to {RATE_MAX}, up to {BOUND_MAX} units)",
+                "the price tier with the rate {} ({end}) is outside the limits; a rate must be from 0 to {RATE_MAX}, \
+                 and a tier can end at no more than {BOUND_MAX} units",
                 range.rate
             ));
         }
@@ -72,7 +82,7 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
 
     // The last range must be open-ended, so that every quantity has a price.
     match reached {
-        Some(end) => Err(format!("its last range ends at {end}, so higher quantities have no price")),
+        Some(end) => Err(format!("the last price tier ends at quantity {end}, so higher quantities have no price")),
         None => Ok((tiers, closed)),
     }
 }
@@ -111,16 +121,16 @@ mod tests {
         check("0-0.5@3 1.5-Inf@1", Ok(("0.5@3 Inf@1", 1)));
         check("0-20000@2 20002-Inf@1", Err("units between 20000 and 20002"));
         check("0-20000@2 20000.5-Inf@1", Err("units between"));
-        check("0-20000@2 19999-Inf@1", Err("overlap: one ends at 20000, another begins at 19999"));
-        check("0-Inf@2 0-Inf@1", Err("unbounded range is followed"));
-        check("0-Inf@2 5-Inf@1", Err("unbounded range is followed"));
+        check("0-20000@2 19999-Inf@1", Err("overlap: one ends at quantity 20000, but the next begins at 19999"));
+        check("0-Inf@2 0-Inf@1", Err("no upper bound is followed"));
+        check("0-Inf@2 5-Inf@1", Err("no upper bound is followed"));
         check("0-5@2 0-Inf@1", Err("overlap"));
-        check("1-Inf@2", Err("begins at 1"));
-        check("0-5@2", Err("ends at 5, so higher quantities"));
-        check("0-0@2 0-Inf@1", Err("begins at 0 and ends at 0"));
+        check("1-Inf@2", Err("begins at quantity 1"));
+        check("0-5@2", Err("ends at quantity 5, so higher quantities"));
+        check("0-0@2 0-Inf@1", Err("from quantity 0 to 0 is empty"));
         // A range of one unit that begins one after the last would vanish when its gap is closed; it keeps its unit.
         check("0-5@2 6-6@1 6-Inf@3", Ok(("5@2 6@1 Inf@3", 1)));
-        check("", Err("no range"));
+        check("", Err("no price tiers"));
     }
 
     #[test]

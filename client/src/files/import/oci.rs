@@ -110,7 +110,10 @@ fn ladder(part: &Part, spot: &Spot, list: &mut List) -> Result<Vec<Tier>, String
     let mut own = part.localizations.iter().filter(|localization| localization.currency == code);
     let (Some(localization), None) = (own.next(), own.next()) else {
         let codes: Vec<&str> = part.localizations.iter().map(|own| own.currency.as_str()).collect();
-        return Err(format!("it does not have exactly one price in {code}; its prices are in {}", codes.join(", ")));
+        return Err(format!(
+            "the product must have exactly one price in {code}, but has prices in these currencies: {}",
+            codes.join(", ")
+        ));
     };
     let mut ranges = Vec::with_capacity(localization.prices.len());
     let mut others = BTreeSet::new();
@@ -134,7 +137,7 @@ fn ladder(part: &Part, spot: &Spot, list: &mut List) -> Result<Vec<Tier>, String
     if !others.is_empty() {
         let models: Vec<&str> = others.into_iter().collect();
         let message = format!(
-            "prices of part {} under {} were skipped because a catalogue contains only {MODEL} prices",
+            "skipped the prices of product {} that use the pricing model {}, because only {MODEL} prices are imported",
             part.number,
             models.join(", ")
         );

@@ -1,4 +1,4 @@
-# What the contracts beside this file are about: storage on a ladder, requests, servers, functions, and goods of others.
+# List prices for the example contracts in this folder: tiered storage, requests, servers, functions and Marketplace seats.
 kind: Catalogue
 name: contracts
 currency: USD
@@ -20,7 +20,7 @@ skus:
   - { id: seats, match: { service: AWSMarketplace }, unit: Seats, rate: "10" }
 
 prices:
-  # All accounts of the family climb it together, each SKU its own; 50 TB are 51,200 GB.
+  # Each SKU has separate tiers, and the usage of all the customer's accounts counts towards them. 50 TB is 51,200 GB.
   - id: storage
     model: graduated
     tiers:

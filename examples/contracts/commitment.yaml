@@ -1,5 +1,5 @@
-# A spend that is promised for each contract year, and the percentage that is given for it. Marketplace gets none, and counts for a
-# quarter of the promise at most. The bill that closes a year has what is missing.
+# A spend commitment for each contract year, in return for a 5% discount. Marketplace charges get no discount, and can count for
+# at most a quarter of the commitment. The last bill of each contract year charges any shortfall.
 kind: Contract
 customer: acme
 effective: 2026-09

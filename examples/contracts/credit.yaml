@@ -1,5 +1,5 @@
-# A balance that bills use up. `stage: before` applies it before discounts across services, `after` once they are taken; a credit
-# with `account` is used by that account first.
+# A credit balance that bills draw down. `stage: before` applies the credit before cross-service discounts, and `stage: after`
+# applies it after them. If you set `account`, that account uses the credit first.
 kind: Contract
 customer: acme
 effective: 2026-09
@@ -9,4 +9,4 @@ clauses:
     stage: after
     scope: { service: AWSLambda }
     amount: "150"
-    until: 2027-09 # first cycle in which it has expired
+    until: 2027-09 # the first billing cycle in which the credit can no longer be used

@@ -1,5 +1,5 @@
-# Bills in euros. Everything is priced in the price list's dollars, and the total is converted once, at the latest rate that is in
-# force when the cycle ends.
+# Bills the customer in euros. Charges are priced in the catalogue's currency, USD. The total is then converted once, at the
+# exchange rate in effect when the billing cycle ends.
 kind: Contract
 customer: acme
 effective: 2026-09

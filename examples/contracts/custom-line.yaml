@@ -1,4 +1,4 @@
-# A line by agreement, here one that gives something back.
+# Adds an agreed line to the bill. The amount here is negative, so the line reduces the total.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,26 +1,26 @@
-# A whole deal: "12 percent off S3 storage in us-east-1 after the first 50 TB across all accounts of the family, 9 percent on
-# everything else but Marketplace, 1 million committed a year, 100 of credit for Lambda first." README.md has its bill.
+# A complete deal: "12% off S3 storage in us-east-1 after the first 50 TB across all accounts. 9% off everything else except
+# Marketplace. A commitment of 1 million a year. A credit of 100 for Lambda, applied before the 9%." README.md shows the bill.
 kind: Contract
 customer: acme
 name: acme, three years
 effective: 2026-09
-until: 2029-09 # first cycle without it
+until: 2029-09 # the first billing cycle in which the contract does not apply
 clauses:
   - id: s3-after-50-tb
     mechanism: volume
     text: 12 percent off S3 in us-east-1 after the first 50 TB
     scope: { service: AmazonS3, region: us-east-1, usage_type: TimedStorage-ByteHrs }
-    measure: quantity # bands over GB-Mo; spend would be bands over money
-    model: graduated # only what lies in the band; volume would take all of it
-    per: customer # all accounts of all payers climb together
+    measure: quantity # the band limits are quantities (GB-months); with `spend`, they are amounts of money
+    model: graduated # each percentage applies only within its band; with `volume`, the band reached applies to all usage
+    per: customer # adds up the usage of all the customer's accounts, across all payers
     bands:
       - { up_to: "51200", percent: "0" } # 50 TB
       - { percent: "12" }
   - id: lambda-credit
     mechanism: credit
     text: credit for Lambda
-    amount: "100" # a balance: what one bill leaves, the next has
-    stage: before # before the 9 percent
+    amount: "100" # any unused credit carries over to the next bill
+    stage: before # applies the credit before the 9% discount
     scope: { service: AWSLambda }
   - id: everything-else
     mechanism: percent
@@ -33,5 +33,5 @@ clauses:
   - id: programme
     mechanism: commitment
     text: 1 million committed a year
-    marketplace: { service: AWSMarketplace } # counts for a quarter of the commitment at most
-    years: ["1000000", "1000000", "1000000"] # the bill that closes a year has what is missing of it
+    marketplace: { service: AWSMarketplace } # Marketplace spend can count for at most a quarter of the commitment
+    years: ["1000000", "1000000", "1000000"] # one commitment for each year; the year's last bill charges any shortfall

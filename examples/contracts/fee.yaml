@@ -1,4 +1,4 @@
-# An amount a cycle that is agreed in this contract alone: three seats of an account manager.
+# A fixed fee in each billing cycle, defined in the contract instead of the catalogue: three account manager seats at 25 each.
 kind: Contract
 customer: acme
 effective: 2026-09

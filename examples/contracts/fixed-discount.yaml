@@ -1,4 +1,4 @@
-# An amount off, divided over the lines that it is taken off. `lasting: true` would keep for later bills what one bill leaves.
+# A fixed amount off, divided among the matching bill lines. Set `lasting: true` to carry any unused amount over to later bills.
 kind: Contract
 customer: acme
 effective: 2026-09

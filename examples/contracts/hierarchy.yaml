@@ -1,4 +1,4 @@
-# One payer, two linked accounts.
+# A customer with one paying account and two linked accounts.
 kind: Hierarchy
 customer: acme
 catalogue: contracts

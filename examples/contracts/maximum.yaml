@@ -1,4 +1,4 @@
-# What is paid at the most, here for S3: what is above is taken off, divided over its lines.
+# Caps S3 charges at 1,400 in each billing cycle. Any excess becomes a discount, which is divided among the S3 lines.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,4 +1,4 @@
-# What is paid at the least: what is missing is a line of its own on the bill that closes the cycle.
+# A minimum spend in each billing cycle. The cycle's final bill charges any shortfall on a separate line.
 kind: Contract
 customer: acme
 effective: 2026-09

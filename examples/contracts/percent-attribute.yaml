@@ -1,5 +1,5 @@
-# A share off lines that are chosen by what they are: everything in the regions of the US. `*` stands for any run of
-# characters; sku, usage_type, operation and attributes can be asked for as well, and all that are given must match.
+# A percentage discount on lines selected by attribute: here, all usage in US regions. `*` matches any sequence of characters.
+# `scope` also accepts `sku`, `usage_type`, `operation` and `attributes`. A line must match every field that you set.
 kind: Contract
 customer: acme
 effective: 2026-09

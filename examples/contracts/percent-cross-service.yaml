@@ -1,4 +1,4 @@
-# A share off everything but what is excluded: the last of the percentages, on what all the others left.
+# A percentage discount on all charges except those in `exclude`. It applies to the amount left after other percentage discounts.
 kind: Contract
 customer: acme
 effective: 2026-09

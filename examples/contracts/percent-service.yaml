@@ -1,4 +1,4 @@
-# A share off one service. It comes after private rates and percentages by attribute, on what they left.
+# A percentage discount on one service. It applies to the amount left after private rates and `kind: attribute` discounts.
 kind: Contract
 customer: acme
 effective: 2026-09

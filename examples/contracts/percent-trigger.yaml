@@ -1,6 +1,6 @@
-# A share off servers, earned by spending on something else: 10 percent once the family's storage and requests come to 1,000
-# USD in the cycle. The bound is reached at 1,000 (bound: upper would ask for more than that); an estimate shows the
-# discount from the moment on that the spend is there.
+# A conditional discount: 10% off EC2 once the customer's accounts together spend 1,000 USD on S3 in the billing cycle.
+# A spend of exactly 1,000 qualifies. Set `bound: upper` on the trigger to require more than 1,000.
+# Estimates include the discount as soon as the spend reaches the threshold.
 kind: Contract
 customer: acme
 effective: 2026-09

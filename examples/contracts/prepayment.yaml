@@ -1,4 +1,4 @@
-# Money paid in advance settles charges at a discount: 900 at 10 percent cover charges of 1,000. What one bill leaves the next has.
+# A prepayment pays for charges at a discount: at 10% off, 900 covers 1,000 of charges. Any balance carries over to the next bill.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,5 +1,5 @@
-# Rates of one's own by tier: the contract has a ladder of its own, here for 30,000 GB-Mo and beyond. `model: volume` would price
-# all at the step that is reached; `period: contract_year` lets the ladder go on from month to month.
+# Negotiated rates with their own tiers: one rate up to 30,000 GB-months, and a lower rate above that. Set `model: volume` to
+# price all usage at the highest tier reached. Set `period: contract_year` to accumulate usage over the year instead of the month.
 kind: Contract
 customer: acme
 effective: 2026-09
@@ -7,7 +7,7 @@ clauses:
   - id: storage-tiers
     mechanism: private_rate
     scope: { sku: storage-us }
-    per: customer # all payers of the family climb together
+    per: customer # the usage of all the customer's payers counts towards the same tiers
     tiers:
       - { up_to: "30000", rate: "0.0225" }
       - { rate: "0.02" }

@@ -1,5 +1,5 @@
-# A rate of one's own in place of a ladder: storage in us-east-1 at 0.0215 whatever the tier. It never raises a price: where
-# the public slice is cheaper, the public rate stays (say may_raise: true to change that).
+# A negotiated rate that replaces the list price tiers: storage in us-east-1 costs 0.0215 in every tier. If a tier's list price
+# is lower, the customer pays the list price for that tier. Set `may_raise: true` to charge the negotiated rate even then.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,4 +1,4 @@
-# A support plan that begins within the month: its least is owed for 15 of 30 days.
+# A support plan that starts in the middle of the month. Its minimum fee is prorated to 15 of 30 days.
 kind: Contract
 customer: acme
 effective: 2026-09

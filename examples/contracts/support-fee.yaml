@@ -1,5 +1,5 @@
-# A percentage of what is to be paid for everything but Marketplace. With `base: list` it would be of public prices; with tiers it
-# falls as the bill grows.
+# A support fee of 10% of all charges after discounts, except Marketplace. Set `base: list` to calculate the fee from list prices.
+# Use tiers to lower the percentage as the bill grows.
 kind: Contract
 customer: acme
 effective: 2026-09

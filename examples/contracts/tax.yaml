@@ -1,4 +1,4 @@
-# Taxes by a table: the first row that matches a line counts, and each service has a tax line, rounded by itself.
+# A table of tax rates. Each bill line is taxed at the first rate that matches. Each service gets a separately rounded tax line.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,5 +1,5 @@
-# A spend that is expected of each month at the usual prices. Up to it nothing changes; beyond it every unit costs 25 percent more, on
-# lines of its own. What a month is short of is due as well.
+# A monthly spend commitment. Usage up to the committed amount is charged at the usual prices. Usage above it costs 25% more, and
+# appears on separate lines. With `true_up: true`, the customer also pays any shortfall in a month.
 kind: Contract
 customer: acme
 effective: 2026-09

@@ -1,5 +1,5 @@
-# A share that grows with what is spent: who spends 1,000 on S3 gets 3 percent of all of it, from 2,000 on 5. `model: graduated`
-# would give each share on its own band only.
+# A discount that grows with spend: 3% off all S3 charges once they reach 1,000, and 5% once they reach 2,000.
+# Set `model: graduated` to apply each percentage only to the spend within its band.
 kind: Contract
 customer: acme
 effective: 2026-09

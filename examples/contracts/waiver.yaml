@@ -1,5 +1,5 @@
-# Use of one thing makes another free: each server hour entitles to 2,000 requests. Those of the same account come first, the
-# dearest first; what is not used in the cycle lapses.
+# Usage of one SKU earns free usage of another: each server hour includes 2,000 free requests. Requests of the same account are
+# waived first, starting with the most expensive. Unused free requests expire at the end of the billing cycle.
 kind: Contract
 customer: acme
 effective: 2026-09

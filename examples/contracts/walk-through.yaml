@@ -1,21 +1,21 @@
-# The deal that README.md takes apart: "12 percent off S3 in us-east-1 once the family stores more than 50 TB there, 9 percent
-# on everything else but Marketplace."
+# The deal that README.md explains step by step: "12% off S3 in us-east-1 once the customer's accounts together store more than
+# 50 TB there. 9% off everything else except Marketplace."
 kind: Contract
 customer: acme
 name: acme 2026 to 2029
 effective: 2026-09
-until: 2029-09 # first cycle without it
+until: 2029-09 # the first billing cycle in which the contract does not apply
 clauses:
   - id: s3-us-east-1
     mechanism: percent
-    kind: attribute # a place within a service: narrower than a service
+    kind: attribute # the discount covers one region of a service, not the whole service
     percent: "12"
     scope: { service: AmazonS3, region: us-east-1 }
     trigger:
       scope: { service: AmazonS3, region: us-east-1, usage_type: TimedStorage-ByteHrs }
-      quantity: "51200" # 50 TB in the unit of the lines, GB-Mo
-      bound: upper # more than 50 TB; lower would begin at 50 TB
-      per: customer # all accounts of all payers
+      quantity: "51200" # 50 TB in the SKU's unit, GB-months
+      bound: upper # requires more than 50 TB; `lower` would mean 50 TB or more
+      per: customer # adds up the usage of all the customer's accounts, across all payers
   - id: everything-else
     mechanism: percent
     kind: cross_service

@@ -1,4 +1,4 @@
-# Tokens of a language model, counted singly and priced per million. Prices are invented.
+# Language model usage, metered in tokens and priced per million tokens. The prices are fictional.
 kind: Catalogue
 name: llm-tokens
 currency: USD
@@ -10,7 +10,7 @@ skus:
   - { id: input-tokens, match: { usage_type: input-tokens }, unit: 1M tokens, convert: { divide: "1000000" }, price: input-tokens }
   - { id: output-tokens, match: { usage_type: output-tokens }, unit: 1M tokens, convert: { divide: "1000000" }, price: output-tokens }
 prices:
-  # Graduated over the family: all six teams climb one ladder a meter.
+  # Graduated tiers. For each meter, the usage of all six teams counts towards the same tiers.
   - id: input-tokens
     model: graduated
     tiers:

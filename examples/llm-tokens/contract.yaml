@@ -1,4 +1,4 @@
-# 7.5 percent off both services, after the ladders.
+# 7.5% off both services, applied after tiered pricing.
 kind: Contract
 customer: lumen
 effective: 2023-11

@@ -1,4 +1,4 @@
-# One company, six teams, one bill.
+# A company with an account for each of its six teams. All six accounts appear on one bill.
 kind: Hierarchy
 customer: lumen
 catalogue: llm-tokens

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. A page wakes somebody; a ticket waits for the morning. With several clusters in one
-# Prometheus, add `by (cluster)` to each aggregation.
+# Prometheus alert rules. Alerts with `severity: page` need immediate action; those with `severity: ticket` can wait for working
+# hours. If one Prometheus server monitors several clusters, add `by (cluster)` to each aggregation.
 groups:
   - name: reckoner
     rules:
@@ -8,87 +8,87 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "A shard has no leader: its customers are neither counted nor billed."
-          action: "Run `reckoner cluster status`; start the nodes that are missing."
+          summary: "A shard has no leader, so its customers cannot record usage or be billed."
+          action: "Run `reckoner cluster status`, then start any nodes that are down."
           runbook: docs/operate/health.md
       - alert: ReckonerNodeUnreachable
         expr: max(reckoner_nodes_unreachable) > 0
         for: 90s
         labels: { severity: page }
         annotations:
-          summary: "A node does not answer the others."
-          action: "`reckoner cluster status` names it. Start it again, or replace it."
+          summary: "A node is not responding to the other nodes."
+          action: "Run `reckoner cluster status` to identify the node, then restart or replace it."
           runbook: docs/operate/cluster.md
       - alert: ReckonerReplicasShort
         expr: max(reckoner_shards_short_of_replicas) > 0
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: "Shards have fewer replicas than they should; one more loss may stop them."
-          action: "Bring the node back, or run `reckoner cluster nodes replace`."
+          summary: "Some shards have too few replicas. One more node failure could make them unavailable."
+          action: "Restart the missing node, or run `reckoner cluster nodes replace`."
           runbook: docs/operate/recovery.md
       - alert: ReckonerReplicasDiffer
         expr: max(reckoner_check_unequal) > 0
         for: 0s
         labels: { severity: page }
         annotations:
-          summary: "The replicas of a shard are not equal."
-          action: "`reckoner cluster shards list` says which. A lone one is rebuilt by itself; check its memory and disk."
+          summary: "The replicas of a shard hold different data."
+          action: "Run `reckoner cluster shards list`. If only one replica differs, it rebuilds itself; check its memory and disk."
           runbook: docs/operate/recovery.md
       - alert: ReckonerPlainBillsDiffer
         expr: max(reckoner_plain_bills_different_total) > 0
         for: 0s
         labels: { severity: page }
         annotations:
-          summary: "The two ways to make a plain customer's bill gave different bills."
-          action: "Report it with the node's log. Check the bills of this close with `reckoner bills verify` before they go out."
+          summary: "A self-check found a bug: the fast and general billing paths produced different bills for a customer."
+          action: "Report the bug with the node's log. Run `reckoner bills verify` on the new bills before you send them."
           runbook: docs/operate/metrics.md
       - alert: ReckonerFlushSlow
         expr: max(histogram_quantile(0.99, rate(reckoner_log_flush_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "Flushes of the log take more than 100 ms, and every acknowledgement waits for one."
-          action: "Run `reckoner doctor` on the nodes; look for what else uses the disk."
+          summary: "Flushing the log to disk takes more than 100 ms (99th percentile), which delays acknowledgements."
+          action: "Run `reckoner doctor` on the nodes, and check whether other processes are using the disk."
           runbook: docs/operate/sizes.md
       - alert: ReckonerDiskLow
         expr: min(reckoner_disk_free_bytes / reckoner_disk_total_bytes) < 0.1
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "Less than a tenth of a disk is free; a full one refuses usage."
-          action: "Make room, or give the node a larger disk."
+          summary: "A node has less than 10% free disk space. The node rejects usage when its disk is full."
+          action: "Free up disk space, or give the node a larger disk."
           runbook: docs/operate/sizes.md
       - alert: ReckonerUsageRefused
         expr: sum(rate(reckoner_usage_verdicts_total{verdict="refused"}[5m])) > 0.01 * sum(rate(reckoner_usage_verdicts_total[5m]))
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "More than 1 % of all records are refused, and are not billed."
-          action: "Split `reckoner_usage_verdicts_total` by `reason`; mend the cause, and have the records sent again."
+          summary: "More than 1% of usage records are being rejected. Rejected records are not billed."
+          action: "Group `reckoner_usage_verdicts_total` by `reason` to find the cause. Fix it, then resend the records."
           runbook: docs/reference/refusals.md
       - alert: ReckonerMemoryShort
         expr: max(reckoner_memory_short) > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "A node refuses usage for lack of memory."
-          action: "Close old months, add a node, or raise `memory_max_bytes`."
+          summary: "A node is rejecting usage because it is low on memory."
+          action: "Close old billing cycles, add a node, or raise `memory_max_bytes`."
           runbook: docs/operate/sizes.md
       - alert: ReckonerNoNodeScraped
         expr: absent(reckoner_ready)
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "No node exports metrics, so no other alert can fire."
-          action: "Check the nodes, and the token that Prometheus scrapes with."
+          summary: "Prometheus is not receiving metrics from any node, so no other Reckoner alert can fire."
+          action: "Check that the nodes are running and that the token Prometheus uses is valid."
           runbook: docs/operate/metrics.md
       - alert: ReckonerClocksOff
         expr: max(abs(reckoner_clock_off_seconds)) > 5
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "The clock of a node is off; without a majority of right ones no month closes."
+          summary: "A node's clock is off by more than 5 seconds. Billing cycles close only if a majority of clocks are correct."
           action: "Run NTP on every node."
           runbook: docs/operate/health.md
       - alert: ReckonerMonthOverdue
@@ -96,46 +96,46 @@ groups:
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "Customers have a month whose grace ended three days ago and that is not closed."
-          action: "Run `reckoner cycles close --all`; it names those that cannot be closed."
+          summary: "Some customers have a billing cycle that is still not closed three days after its grace period ended."
+          action: "Run `reckoner cycles close --all`. The command lists the customers whose cycles cannot be closed."
           runbook: docs/bills/month.md
       - alert: ReckonerBillsWaiting
         expr: max(reckoner_bills_waiting_seconds) > 600
         for: 0s
         labels: { severity: ticket }
         annotations:
-          summary: "Bills have waited for ten minutes."
-          action: "`reckoner cluster status` names the cause."
+          summary: "A cycle close or billing run has been waiting for more than ten minutes."
+          action: "Run `reckoner cluster status` to see the cause."
           runbook: docs/operate/health.md
       - alert: ReckonerUsageUnpriced
         expr: sum(reckoner_unpriced_series) > 0
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "Usage is counted that no SKU prices."
-          action: "Estimates list it as unpriced; add a SKU before the month closes."
+          summary: "Some recorded usage matches no SKU, so it has no price."
+          action: "Find the unpriced usage in the estimates, and add a SKU for it before the billing cycle closes."
           runbook: docs/pricing/documents.md
       - alert: ReckonerBackupOld
         expr: min(reckoner_backup_age_seconds) > 26 * 3600 or (absent(reckoner_backup_age_seconds) and on () count(reckoner_ready))
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "No backup was completed within 26 hours."
-          action: "Run `reckoner cluster backup`, and find out why it did not run by itself."
+          summary: "No backup has completed in the last 26 hours."
+          action: "Run `reckoner cluster backup`, then find out why the scheduled backup did not run."
           runbook: docs/operate/backup.md
       - alert: ReckonerTokenEnds
         expr: min(reckoner_token_expires_seconds) < 14 * 86400
         for: 0s
         labels: { severity: ticket }
         annotations:
-          summary: "A token ends within 14 days."
-          action: "`reckoner token list` shows which; `reckoner token rotate` makes its successor."
+          summary: "An access token expires within 14 days."
+          action: "Run `reckoner token list` to find the token, then `reckoner token rotate` to replace it."
           runbook: docs/operate/access.md
       - alert: ReckonerMovesHalted
         expr: max(reckoner_moves_halted) > 0
         for: 0s
         labels: { severity: ticket }
         annotations:
-          summary: "Slots have stopped on their way between shards."
-          action: "`reckoner cluster status` says why; ask for the layout again."
+          summary: "Moving slots (groups of customers) between shards has halted and needs an operator."
+          action: "Run `reckoner cluster status` to see the cause, then repeat the command that started the move."
           runbook: docs/operate/cluster.md

@@ -1,4 +1,4 @@
-# promtool test rules alerts_test.yml: each alert is silent while all is well for two hours, and fires when it is not.
+# Run with `promtool test rules alerts_test.yml`. Each alert must stay silent for two healthy hours, then fire on its fault.
 rule_files: [alerts.yml]
 evaluation_interval: 30s
 tests:

@@ -1,4 +1,4 @@
-# Scrapes three nodes from another machine:
+# Scrapes three Reckoner nodes from another machine. First create the token file and the CA certificate file:
 #   reckoner token create prometheus --role auditor --lifetime never > reckoner.token
 #   reckoner authority > reckoner-ca.pem
 rule_files: [alerts.yml]

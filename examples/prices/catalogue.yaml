@@ -1,19 +1,19 @@
-# Prices that look at the clock, at the year and at a subscription.
+# Prices that depend on the time of day, on usage over the contract year, and on the length of a subscription.
 kind: Catalogue
 name: prices
 currency: EUR
 effective: 2026-10
 
 meters:
-  # Named hours need meters that keep hours.
+  # Pricing by time of day requires a meter that stores usage by the hour (`bucket: hour`).
   - { id: compute, service: compute, usage_type: core-hours, bucket: hour }
   - { id: messages, service: messages, usage_type: messages, scale: 0 }
   - { id: mail, service: mail, usage_type: mails, scale: 0 }
-  # Each record names the share of the month that its seats pay.
+  # Each usage record states the fraction of the month for which its seats are charged.
   - { id: seats, service: seats, usage_type: seats, aggregation: time_weighted, level: { records: share } }
 
 skus:
-  # Dear while Berlin works, cheap else. Summer time is kept: it ends on October 25, 2026.
+  # Compute costs more during Berlin working hours. The hours follow daylight saving time, which ends on 25 October 2026.
   - id: compute-day
     match: { service: compute, hours: { zone: Europe/Berlin, at: [{ days: [mon, tue, wed, thu, fri], from: 8, to: 20 }] } }
     unit: core hours
@@ -27,7 +27,7 @@ skus:
   - { id: seats, match: { service: seats }, unit: seats, price: seats }
 
 prices:
-  # 1,000 a year are free, 10,000 more a year are dear; the ladder goes on from month to month.
+  # In each contract year, 1,000 messages are free and the next 10,000 cost the higher rate. The tiers do not reset each month.
   - id: messages
     model: graduated
     pool: { period: contract_year }
@@ -35,12 +35,12 @@ prices:
     tiers:
       - { up_to: "10000", rate: "0.01" }
       - { rate: "0.005" }
-  # The first 10 seats are dear, in the order in which they come.
+  # The first 10 seats cost the higher rate. Seats fill the tiers in the order in which they are added.
   - id: seats
     model: graduated
     prorate: ladder
     tiers:
       - { up_to: "10", rate: "3" }
       - { rate: "2" }
-  # Who subscribes on a day of the month owes that part of the least.
+  # If a subscription starts during the month, the `minimum` is prorated by days.
   - { id: mail, model: per_unit, rate: "0.02", minimum: "31", prorate_limits: days }

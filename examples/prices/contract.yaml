@@ -1,4 +1,4 @@
-# A subscription that begins within a month, and a group that is shown prices of its own.
+# A subscription that starts in the middle of a month, and a billing group that gets a pro forma bill with its own prices.
 kind: Contract
 customer: acme
 effective: 2026-10

@@ -1,4 +1,4 @@
-# One payer, two linked accounts, one of them in a billing group.
+# A customer with one paying account and two linked accounts. The account acme-lab belongs to the billing group `lab`.
 kind: Hierarchy
 customer: acme
 catalogue: prices

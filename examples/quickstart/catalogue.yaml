@@ -1,22 +1,22 @@
-# What is measured and what it costs. `reckoner validate -f quickstart/*.yaml` reads it without a server.
-# Numbers are strings: nothing on the way to a bill is ever a float.
+# The catalogue defines meters and prices. To check it without a server, run `reckoner validate -f quickstart/*.yaml`.
+# Write quantities and prices as strings. Reckoner computes bills with exact decimals, never with floating-point numbers.
 kind: Catalogue
 name: quickstart
 currency: USD
-effective: 2026-09 # first cycle of this version; cycles are calendar months, UTC
+effective: 2026-09 # the first billing cycle of this catalogue version; cycles are calendar months in UTC
 
-# A record must match exactly one meter, by service and usage type; anything else is refused, not lost.
+# Each usage record must match exactly one meter by service and usage type. Other records are rejected, never silently dropped.
 meters:
   - { id: storage, service: storage, usage_type: byte-hours, scale: 0 }
   - { id: requests, service: gateway, usage_type: requests, scale: 0 }
   - { id: transfer, service: gateway, usage_type: bytes-out, scale: 0 }
 
-# What is priced: which usage, in which unit, at which price. Counters stay in bytes; the division happens once, in the bill.
+# A SKU selects usage and gives it a unit and a price. Usage is stored as sent, such as in bytes, and converted once on the bill.
 skus:
   - id: storage
     match: { service: storage }
     unit: GB-month
-    convert: { divide: "1073741824", by_hours_of_cycle: true } # bytes x hours -> GB x month
+    convert: { divide: "1073741824", by_hours_of_cycle: true } # converts byte-hours to GB-months
     price: storage
   - id: requests
     match: { usage_type: requests }
@@ -30,7 +30,7 @@ skus:
     price: transfer
 
 prices:
-  # The whole family climbs one ladder: 40 GB of one account and 30 GB of another are 70 GB.
+  # All of a customer's accounts share the tiers: 40 GB in one account and 30 GB in another are priced as 70 GB.
   - id: storage
     model: graduated
     tiers:
@@ -42,6 +42,6 @@ prices:
       - { up_to: "10240", rate: "0.09" }
       - { rate: "0.085" }
 
-# Free units that several SKUs may draw from, before their ladders begin.
+# A pool holds free units that several SKUs can share. Free units are deducted before the tiers apply.
 pools:
   - { id: free-transfer, units: "100", skus: [transfer] }

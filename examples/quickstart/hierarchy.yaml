@@ -1,4 +1,4 @@
-# Who is billed with whom: one bill a cycle for each payer, here the root itself.
+# The accounts that are billed together. Each payer gets one bill per billing cycle. Here the root account is the only payer.
 kind: Hierarchy
 customer: acme
 catalogue: quickstart
@@ -7,5 +7,5 @@ accounts:
   - { id: acme-data }
 cycles:
   first: 2026-09
-  close: manual # until `reckoner cycles close`; `automatic` closes when the grace has passed
-  grace: 5d # usage of a month that has ended still counts so long
+  close: manual # a cycle stays open until you run `reckoner cycles close`; `automatic` closes it after the grace period
+  grace: 5d # late usage is accepted for this long after the month ends

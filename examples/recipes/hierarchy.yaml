@@ -1,4 +1,4 @@
-# The customer of docs/pricing/recipes.md: one account, and one bill a month.
+# The customer used in docs/pricing/recipes.md. It has one linked account and gets one bill a month.
 kind: Hierarchy
 customer: acme
 catalogue: api

@@ -1,23 +1,23 @@
-# Build it from the Containerfile, and name where you pushed it.
+# The container image. Build it from the Containerfile, push it to your registry, and enter its name here.
 image: reckoner:0.2.0
-# Raise it at any time. Before you lower it, drain and remove the nodes that go.
+# The number of nodes. You can increase it at any time. Before you decrease it, drain and remove the surplus nodes.
 replicas: 3
-# Of the new cluster; `reckoner cluster shards scale` changes it later.
+# The number of shards when the cluster is created. To change it later, run `reckoner cluster shards scale`.
 shards: 8
-# A Secret of your own with the key `secret`. Empty: the chart makes one, and keeps it when it is uninstalled.
+# An existing Secret with the cluster secret in the key `secret`. If empty, the chart creates one and keeps it on uninstall.
 existingSecret: ""
-# Further names under which callers reach the nodes.
+# Additional host names that clients use to reach the nodes.
 hosts: []
-# The DNS domain of the Kubernetes cluster. The nodes' certificates name the service in it.
+# The DNS domain of the Kubernetes cluster. The nodes' certificates include the Service's full name in this domain.
 clusterDomain: cluster.local
-# Settings of every node, as in docs/operate/settings.md. A change restarts the nodes one by one. For example:
+# Settings for all nodes; see docs/operate/settings.md. Changing a setting restarts the nodes one at a time. For example:
 #   payment_provider: https://payments.example.com
 #   payment_provider_key_file: /secrets/provider/key
 #   webhook_networks: [10.1.0.0/16]
 settings: {}
-# Names of Secrets with files that settings refer to. Each is mounted at /secrets/NAME.
+# Names of Secrets that contain files used in `settings`. Each Secret is mounted at /secrets/NAME.
 extraSecrets: []
-# Further environment variables of the nodes, as in a pod's `env`, such as RECKONER_LOG.
+# Additional environment variables for the nodes, such as RECKONER_LOG. Use the format of a pod's `env`.
 extraEnv: []
 storage:
   size: 50Gi

@@ -3,12 +3,12 @@ app.kubernetes.io/name: reckoner
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* What follows the name of a pod in its address. */}}
+{{/* The domain and port that follow the pod name in a node's address. */}}
 {{- define "reckoner.domain" -}}
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc:7400
 {{- end }}
 
-{{/* The names of the service, and those that the values add. */}}
+{{/* The Service's DNS names, plus the names in the `hosts` value. */}}
 {{- define "reckoner.hosts" -}}
 {{- $service := printf "%s.%s" .Release.Name .Release.Namespace -}}
 {{- $domain := .Values.clusterDomain | default "cluster.local" -}}
@@ -16,12 +16,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ concat $names .Values.hosts (dig "hosts" (list) (.Values.settings | default dict)) | join "," }}
 {{- end }}
 
-{{/* A setting as the text of a variable. Helm reads numbers as floats, and would print a large one with an exponent. */}}
+{{/* Formats a setting as an environment variable. Helm reads numbers as floats and would print large ones with an exponent. */}}
 {{- define "reckoner.setting" -}}
 {{- if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
 {{- end }}
 
-{{/* What the pods of nodes and of the founding job share. */}}
+{{/* Pod settings shared by the nodes and the Job that initialises the cluster. */}}
 {{- define "reckoner.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

@@ -1,5 +1,5 @@
 {{- if .Release.IsInstall }}
-# Founds the cluster, once. It is no hook: `helm install --wait` runs those when the nodes are ready, which needs this.
+# Initialises the cluster once. This Job cannot be a hook: `helm install --wait` runs hooks only after the nodes are ready.
 apiVersion: batch/v1
 kind: Job
 metadata:

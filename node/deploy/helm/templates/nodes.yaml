@@ -41,7 +41,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports: [{ name: reckoner, containerPort: 7400 }]
-          # No liveness probe: a node that cannot go on ends by itself, and one that reads a long log must be left alone.
+          # No liveness probe: a node exits by itself on a fatal error, and must not be restarted while it replays a long log.
           readinessProbe:
             httpGet: { path: /readyz, port: reckoner, scheme: HTTPS }
             periodSeconds: 5

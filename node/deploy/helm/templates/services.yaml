@@ -1,4 +1,4 @@
-# Nodes find each other before they are ready.
+# This Service lets the nodes find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -33,7 +33,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The replicas of a shard hold different data."
-          action: "Run `reckoner cluster shards list`. If only one replica differs, it rebuilds itself; check its memory and disk."
+          action: "Run `reckoner cluster shards list`. A single differing replica rebuilds itself; check its memory and disk."
           runbook: docs/operate/recovery.md
       - alert: ReckonerPlainBillsDiffer
         expr: max(reckoner_plain_bills_different_total) > 0

@@ -369,7 +369,7 @@ fn deals_cost_what_their_sellers_mean() {
         let usage = ["usage.jsonl", "usage.csv"].map(file).into_iter().find(|path| Path::new(path).exists());
         let usage = usage.expect("each deal has usage");
         let came = run(&["-o", "json", "simulate", "-f", &file("documents.yaml"), "--usage", &usage, "--cycle", cycle]);
-        assert_eq!(came.code == 1, came.stderr.contains("the record has no amount"), "{deal}: {}", came.stderr);
+        assert_eq!(came.code == 1, came.stderr.contains("the record has no `amount`"), "{deal}: {}", came.stderr);
 
         let bills: serde_json::Value = serde_json::from_str(&came.stdout).expect("JSON");
         assert_eq!(bills["bills"][0]["payable"], due, "{deal}");

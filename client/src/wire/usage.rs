@@ -135,7 +135,7 @@ mod tests {
         check(|row| row.amount = Some("x".into()), "amount");
         check(|row| row.service.clear(), "service");
         check(|row| row.attributes.push(row.attributes[0].clone()), "appears twice");
-        check(|row| row.end_ns = Some(0), "before start");
+        check(|row| row.end_ns = Some(0), "before its `start`");
     }
 
     #[test]

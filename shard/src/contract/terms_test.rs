@@ -333,7 +333,7 @@ fn what_no_clause_can_mean_is_refused() {
     );
     one(
         json!({"mechanism": "credit", "amount": "1000000000000000.01"}),
-        &["clauses[0].amount: amount 1000000000000000.01 is above 1000000000000000; write at most"],
+        &["clauses[0].amount: amount 1000000000000000.01 is above 1000000000000000; use a value of at most"],
     );
     one(
         json!({"mechanism": "commitment", "years": [], "starts": "2024-10", "marketplace_share": "1.5"}),

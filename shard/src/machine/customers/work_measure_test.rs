@@ -221,9 +221,10 @@ fn catalogues_that_are_made_to_take_long_do_not() {
         price.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         json!({"prices": [price], "skus": [{"id": "k", "match": {"service": "s"}, "unit": "GB", "price": "p"}]})
     };
-    check("changes", "has 100000 changes, but the limit is 1000", price(json!({"changes": list(100_000, day)})));
+    let too_many = "has 100000 entries in `changes`, but the limit is 1000";
+    check("changes", too_many, price(json!({"changes": list(100_000, day)})));
     let key = |i: usize| json!(format!("attribute:a{i}"));
-    check("keys of a pool", "split_by has 200000 keys", price(json!({"pool": {"split_by": list(200_000, key)}})));
+    check("keys of a pool", "`split_by` has 200000 keys", price(json!({"pool": {"split_by": list(200_000, key)}})));
     let names = list(400_000, |i| json!(format!("a{i}")));
     let many = json!({"id": "m", "service": "s", "usage_type": "u", "attributes": names});
     check("attributes", "has 400000 attributes, but the limit is 16", json!({"meters": [many]}));

@@ -32,22 +32,22 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({}),
         with(json!({"flat_when_zero": true})),
-        &["prices[0].flat_when_zero: price p sets flat_when_zero, but has no flat fee"],
+        &["prices[0].flat_when_zero: price p sets `flat_when_zero`, but has no flat fee"],
     );
     check(
         json!({}),
         with(json!({"percent": "3"})),
-        &["prices[0].percent: price p has model per_unit, which does not support percent"],
+        &["prices[0].percent: price p has `model: per_unit`, which does not support `percent`"],
     );
     check(
         json!({}),
         with(json!({"pool": {"period": "day"}})),
-        &["prices[0].pool.period: price p restarts its pool each day, but the bucket"],
+        &["prices[0].pool.period: price p resets its tiers each day (`pool.period`), but the `bucket`"],
     );
     check(
         json!({}),
         with(json!({"prorate_limits": "days", "pool": {"period": "cycle"}})),
-        &["prices[0].prorate_limits: price p sets prorate_limits, but has no minimum or maximum"],
+        &["prices[0].prorate_limits: price p sets `prorate_limits`, but has no `minimum` or `maximum`"],
     );
 
     // A pool of a contract year supports only some prices and meters.
@@ -60,32 +60,33 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({}),
         year(json!({"pool": {"period": "contract_year", "split_by": ["region"]}})),
-        &["prices[0].pool.period: price p has period: contract_year, so its pool cannot be split by region"],
+        &["prices[0].pool.period: price p has `period: contract_year`, so its `pool.split_by` cannot include \
+             `region`"],
     );
     check(
         json!({}),
         year(json!({"flat_when_zero": true, "tiers": [{"flat": "1"}]})),
-        &["prices[0].pool.period: price p cannot combine period: contract_year with flat_when_zero"],
+        &["prices[0].pool.period: price p cannot combine `period: contract_year` with `flat_when_zero`"],
     );
     check(
         json!({}),
         year(json!({"model": "volume", "tiers": [{"rate": "1", "flat": "1"}]})),
-        &["prices[0].pool.period: price p has model volume and period: contract_year, so its tiers cannot have flat"],
+        &["prices[0].pool.period: price p has `model: volume` and `period: contract_year`, so its tiers cannot set"],
     );
     check(
         json!({}),
         year(json!({"model": "stairstep", "tiers": [{"up_to": "5", "flat": "9"}, {"flat": "5"}]})),
-        &["prices[0].pool.period: price p has model stairstep and period: contract_year, so its flat fees cannot"],
+        &["prices[0].pool.period: price p has `model: stairstep` and `period: contract_year`, so its flat fees cannot"],
     );
     check(
         json!({"aggregation": "maximum", "bucket": "hour"}),
         year(json!({})),
-        &["prices[0].pool.period: price p restarts its pool each contract year, but the aggregation of meter m"],
+        &["prices[0].pool.period: price p resets its tiers each contract year (`pool.period`), but the `aggregation`"],
     );
 
     // Each model has its own rules for tiers and records.
     let stairs = json!({"model": "stairstep", "tiers": [{"flat": "1", "rate": "2"}]});
-    check(json!({}), stairs, &["prices[0].tiers[0]: tier 1 of price p is a stairstep tier"]);
+    check(json!({}), stairs, &["prices[0].tiers[0]: tier 1 of price p must set `flat` and cannot set `rate`"]);
     let blocks = json!({"model": "volume", "tiers": [{"rate": "1", "block": "0"}]});
     check(json!({}), blocks, &["prices[0].tiers[0].block: tier 1 of price p has a block size of zero"]);
     let reached = json!({"model": "volume", "reached_by": [{"meter": "n", "up_to": ["5", "5"]}],
@@ -94,41 +95,41 @@ fn charges_that_make_no_sense_are_refused() {
         json!({}),
         reached,
         &[
-            "prices[0].tiers[0].up_to: tier 1 of price p has up_to, but the meters in reached_by",
-            "prices[0].reached_by[0].meter: price p selects its tier by meter 'n'",
-            "prices[0].reached_by[0].up_to: up_to lists 2 bounds for the 2 tiers",
+            "prices[0].tiers[0].up_to: tier 1 of price p cannot have `up_to`, because this price takes its tier",
+            "prices[0].reached_by[0].meter: price p lists meter 'n' in `reached_by`, but",
+            "prices[0].reached_by[0].up_to: `up_to` lists 2 bounds for the 2 tiers",
             "prices[0].reached_by[0].up_to[1]: tier 2 of price p ends at 5",
         ],
     );
     let looks = json!({"model": "percentage", "percent": "3", "records": {}});
-    check(json!({}), looks, &["prices[0].records: price p has per-record rules (records), but meter m does not store"]);
+    check(json!({}), looks, &["prices[0].records: price p has per-record rules (`records`), but meter m does not"]);
 
     // A meter's options must fit its aggregation and its price.
     check(
         json!({"aggregation": "unique"}),
         flat(),
-        &["meters[0].of: meter m has aggregation unique, so it must specify"],
+        &["meters[0].of: meter m has `aggregation: unique`, so it must specify"],
     );
     check(
         json!({"aggregation": "latest", "bucket": "day"}),
         flat(),
-        &["meters[0].bucket: meter m has aggregation latest"],
+        &["meters[0].bucket: meter m has `aggregation: latest`"],
     );
     check(
         json!({"aggregation": "percentile_95"}),
         flat(),
-        &["meters[0].bucket: meter m has aggregation percentile_95"],
+        &["meters[0].bucket: meter m has `aggregation: percentile_95`"],
     );
     check(json!({"bucket": "five_minutes"}), flat(), &[]);
     check(
         json!({"aggregation": "count", "spread": "time"}),
         flat(),
-        &["meters[0].spread: meter m cannot combine spread: time with keep_records or an aggregation other than sum"],
+        &["meters[0].spread: meter m cannot combine `spread: time` with `keep_records` or with an `aggregation`"],
     );
     check(
         json!({"keep_records": true, "spread": "time"}),
         flat(),
-        &["meters[0].spread: meter m cannot combine spread: time with keep_records"],
+        &["meters[0].spread: meter m cannot combine `spread: time` with `keep_records`"],
     );
     let mut each = flat();
     each["per_record"] = json!("0.30");
@@ -136,12 +137,12 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({"level": {"carry": true}}),
         flat(),
-        &["meters[0].level: meter m has aggregation sum, so it does not support gauge"],
+        &["meters[0].level: meter m has `aggregation: sum`, so it does not support gauge"],
     );
     check(
         json!({"keep_records": true, "bucket": "day"}),
         flat(),
-        &["meters[0].keep_records: meter m sets keep_records"],
+        &["meters[0].keep_records: meter m sets `keep_records`"],
     );
     check(json!({"of": "amount", "scale": 2}), flat(), &["meters[0].scale: meter m counts amounts"]);
     let mut peaks = flat();
@@ -149,7 +150,7 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({"aggregation": "maximum", "bucket": "day"}),
         peaks,
-        &["prices[0].attribution: price p has attribution: sequence"],
+        &["prices[0].attribution: price p fills its tiers in time order (`attribution: sequence`)"],
     );
 
     // A fee needs its own id, and its proration must fit its period.

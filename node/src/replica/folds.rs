@@ -410,9 +410,8 @@ fn check_size(billed: &BilledRoot) -> Result<(), String> {
     let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
     if bytes > BILLED_BYTES_MAX {
         return Err(format!(
-            "the customer's {bills} bills are too large to store: they update {postings} balances and need {bytes} \
-             bytes, but the limit is {BILLED_BYTES_MAX}; use fewer annual prices or prepaid fees, because each of them \
-             carries balances between bills for every payer"
+            "the result of the customer's {bills} bills is too large to store ({bytes} bytes, limit {BILLED_BYTES_MAX}), \
+             because they update {postings} running totals for annual prices and prepaid fees; use fewer of those"
         ));
     }
     Ok(())

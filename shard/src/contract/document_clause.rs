@@ -111,8 +111,8 @@ clause!(
     /// accounts in the same order, except that account id ranks directly after price. Any ties are broken by account
     /// id, SKU, dimensions and tier. No unit is discounted twice.
     WaiverDocument {
-        /// The usage that earns the discounted units. Free usage also counts. All SKUs in this scope must have the same
-        /// unit.
+        /// The qualifying usage: each unit of it earns discounted units of the `target` usage. Units that were free
+        /// qualify too. All SKUs that this field selects must have the same unit.
         source: ScopeDocument,
         /// The usage to discount. Units that are already free are skipped. All SKUs in this scope must have the same
         /// unit.

@@ -114,7 +114,7 @@ impl<'c> Hints<'c> {
         for (index, own) in plan.allowances.iter().enumerate() {
             if is_pack && own.period != FeePeriod::Once && plan.months.is_none() {
                 let message = format!(
-                    "plan {} is paid for only once, but grants another {} free units in every period",
+                    "plan {} has only a one-time fee, but its allowance of {} free units renews in every period",
                     plan.name, own.units
                 );
                 self.problems.hint(

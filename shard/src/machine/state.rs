@@ -265,7 +265,7 @@ pub(super) fn check_owned<'a>(
 ) -> Result<&'a Identity, Refusal> {
     let wrong = |detail: String| Err(Refusal::new(Reason::WrongShard, detail));
     let Some(identity) = identity else {
-        return wrong(format!("shard {shard} has not been assigned its slots yet; try again"));
+        return wrong(format!("shard {shard} is still being set up and serves no customers yet; try again"));
     };
     if !identity.slots.iter().any(|range| range.contains(slot)) {
         return wrong(format!("slot {slot} is not in shard {shard}; refresh the shard map"));

@@ -240,7 +240,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("id"),
                 message,
-                "rename the fee, because bills show fees and SKUs in the same column",
+                "give the fee an `id` that no SKU has, because bills list fees and SKUs in the same column",
             );
         }
         let fee = self.add_fee(&named, path, lists.meters, lists.skus, lists.prices)?;

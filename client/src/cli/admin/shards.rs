@@ -77,7 +77,7 @@ pub struct MoveSlots {
     /// Customer partition (slot) to move, or a range such as 17-42. Slots are numbered from 0 to 4095
     #[arg(long, value_name = "SLOTS", value_parser = slots, group = "which")]
     pub slots: Option<(u32, u32)>,
-    /// Move the partition (slot) that contains this customer, with all other customers in it
+    /// Move this customer's slot. All other customers in that slot move too
     #[arg(long, value_name = "CUSTOMER", group = "which")]
     pub customer: Option<String>,
     /// ID of the shard that receives the slots

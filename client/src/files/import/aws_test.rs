@@ -231,7 +231,7 @@ fn what_is_no_on_demand_price_is_left_out_and_told() {
         &[offer(&[("A", "a - -", "0-Inf@1")], change)],
         &["A"],
         &[
-            "Refused products.OTHER: product OTHER: the `sku` field does not match the key ('ELSE')",
+            "Refused products.OTHER: product OTHER: the `sku` field does not match the product's key ('ELSE')",
             "Refused terms.OnDemand.STRAY: the file has a price for product STRAY, but does not define that product",
             "LeftOut products.NONE: product NONE has no on-demand price",
             "LeftOut terms.Reserved: skipped the `Reserved` prices of 2 products",

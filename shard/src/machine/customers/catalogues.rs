@@ -83,7 +83,7 @@ impl State {
     /// What of that depends on this shard alone.
     fn check_possible(&self, name: &CatalogueName, version: &CatalogueVersion, stages: u32) -> Result<(), Refusal> {
         if self.identity.is_none() {
-            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
+            let detail = format!("shard {} is still being set up and serves no customers yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         }
         if self.migrations.is_under_way() {

@@ -233,7 +233,7 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let Some(identity) = &self.identity else {
-            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
+            let detail = format!("shard {} is still being set up and serves no customers yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         };
         let is_here = |slot: &u16| identity.slots.iter().any(|range| range.contains(Slot(*slot)));
@@ -319,7 +319,7 @@ impl State {
         self.check_not_ended(id, slots)?;
         let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
         let Some(identity) = &self.identity else {
-            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
+            let detail = format!("shard {} is still being set up and serves no customers yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         };
         let is_here = |slot: &u16| identity.slots.iter().any(|range| range.contains(Slot(*slot)));

@@ -109,7 +109,8 @@ pub async fn journal(client: Client, offload: Offload, request: JournalRequest) 
         let ListEventsReply { mut events, next_page_token } = client.list_all_events(days.clone()).await?;
         events.retain(|event| !event.postings.is_empty());
         if is_bounded && journal.by_payer.len() + events.len() > TRANSACTIONS_MAX && by == JournalDetail::Payer {
-            let next = "request fewer days or daily totals, or use 'reckoner journal export'";
+            let next = "request fewer days, request daily totals instead of individual transactions, or use 'reckoner \
+                        journal export'";
             return Err(Error::invalid(format!(
                 "the date range has more than {TRANSACTIONS_MAX} transactions; {next}"
             )));

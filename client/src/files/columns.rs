@@ -154,8 +154,8 @@ impl Columns {
         match cells.find(|cell| is_shortened(cell)) {
             None => Ok(()),
             Some(cell) => Err(format!(
-                "'{cell}' was shortened by a spreadsheet; format the column as text or as a number without an \
-                 exponent, and save the file again"
+                "'{cell}' was shortened by a spreadsheet to scientific notation, so digits are lost; format the column \
+                 as text or as a number without an exponent, and save the file again"
             )),
         }
     }

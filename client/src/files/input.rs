@@ -95,15 +95,16 @@ fn keep(stream: &mut dyn Read) -> std::io::Result<File> {
 /// How many bytes of a byte-order mark come before the text; an error where it is no text in UTF-8.
 pub fn text_begins(beginning: &[u8]) -> Result<usize, String> {
     let refused = |what: &str, next: &str| Err(format!("the file is {what}; {next}"));
-    let utf16 = || refused("UTF-16, not UTF-8", "save it as UTF-8, or convert it: iconv -f UTF-16 -t UTF-8 FILE");
+    let utf16 = || refused("UTF-16, not UTF-8", "save the file as UTF-8, or convert it: iconv -f UTF-16 -t UTF-8 FILE");
     match beginning {
         [0xEF, 0xBB, 0xBF, ..] => Ok(3),
         [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..] => utf16(),
         [0x1F, 0x8B, ..] => refused("compressed", "decompress it: gunzip -c FILE | reckoner ... -f -"),
         [0x28, 0xB5, 0x2F, 0xFD, ..] => refused("compressed", "decompress it: zstd -dc FILE | reckoner ... -f -"),
-        [b'P', b'K', 3, 4, ..] => {
-            refused("a ZIP archive or a spreadsheet workbook", "extract it, or save the sheet as CSV in UTF-8")
-        }
+        [b'P', b'K', 3, 4, ..] => refused(
+            "a ZIP archive or a spreadsheet workbook",
+            "extract the archive, or save the spreadsheet as CSV in UTF-8",
+        ),
         _ => Ok(0),
     }
 }

@@ -74,7 +74,9 @@ fn refuse_stated(source: &Arc<Source>, node: &Node, fields: &[&str]) -> Result<(
         Some(value.span.clone()),
         format!("a standard contract (a template for imported customers) cannot set '{field}'"),
     );
-    Err(finding.with_help("remove the field; each imported row supplies the customer and the start date"))
+    Err(finding.with_help(
+        "remove the field from the standard contract; each imported row supplies the customer and the start date",
+    ))
 }
 
 #[cfg(test)]

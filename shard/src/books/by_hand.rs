@@ -94,12 +94,14 @@ impl Session<'_> {
         match self.payer.next_step(self.terms(), self.today) {
             Some((next, day)) if next.id == step && day <= self.today => self.rise(),
             Some((next, day)) => {
-                let rule = "the level rises one step at a time, and drops only when overdue bills are settled";
+                let rule = "a payer's dunning level rises one step at a time, and drops only when overdue bills are \
+                            settled";
                 return Err(invalid(format!("the next dunning level is {}, due on {day}; {rule}", next.id)));
             }
             None => {
                 return Err(invalid(format!(
-                    "the payer's open items do not lead to any dunning level after {}",
+                    "the payer's open items do not lead to any dunning level after {}, which is the payer's current \
+                     level",
                     self.payer.step()
                 )));
             }
@@ -296,7 +298,7 @@ impl Session<'_> {
         {
             let name = other.key.name(self.around.name);
             return Err(invalid(format!(
-                "{name} is in {}, but the payment is in {}; currencies are not converted",
+                "ledger item {name} is in {}, but the payment is in {}; currencies are not converted",
                 other.currency, amount.1
             )));
         }
@@ -375,7 +377,7 @@ impl Session<'_> {
             let (gone, most) = (gone.in_currency(currency), most.in_currency(currency));
             let detail = format!(
                 "{gone} was already refunded under reference '{reference}' before the cluster was restored from a \
-                 backup; at most {most} more can be refunded"
+                 backup; at most {most} more can be refunded under that reference"
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
@@ -390,7 +392,10 @@ impl Session<'_> {
         if spare == most {
             let is_planned = payer.last_payback(currency).is_some_and(|own| own.state == PaymentState::Planned);
             let next = match payer.advances.iter().map(|own| own.until).max() {
-                Some(day) => format!("the rest is reserved for a prepaid bill until {day} at the latest"),
+                Some(day) => format!(
+                    "the rest of the unapplied cash is reserved for a bill that was paid in advance, until {day} at \
+                     the latest"
+                ),
                 None if is_planned => {
                     "to cancel a cash refund that has not been sent yet, put the payer on hold".to_owned()
                 }
@@ -403,7 +408,7 @@ impl Session<'_> {
         }
         let next = match () {
             () if payer.payments.iter().any(|own| own.dispute == Some(Dispute::Asked)) => {
-                "wait for the open dispute to end, because it may reverse the payment"
+                "wait for the open dispute to end, because the dispute may reverse the payment that you want to refund"
             }
             () if payer.account_for(currency).is_some() => {
                 "refund the rest outside Reckoner and record it with --by-hand"
@@ -453,7 +458,8 @@ impl Session<'_> {
         let (owed, credit) = (ItemKey::Opening(name.into()), ItemKey::OpeningCredit(name.into()));
         if ItemKey::owed(name, self.around.name) != owed {
             return Err(invalid(format!(
-                "the name '{name}' could conflict with a Reckoner bill number or payment id; use old-{name} instead"
+                "the name '{name}' could conflict with a Reckoner bill number or payment id; use old-{name} instead as \
+                 the name of the opening balance"
             )));
         }
         let key = if signed > Money::ZERO { owed.clone() } else { credit.clone() };
@@ -510,7 +516,10 @@ impl Session<'_> {
     /// The items of these names, in their order and each once.
     fn items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
         if names.len() > COVERS_MAX {
-            return Err(invalid(format!("the request lists {} items, but the limit is {COVERS_MAX}", names.len())));
+            return Err(invalid(format!(
+                "the request lists {} items (bills or other ledger items), but the limit is {COVERS_MAX}",
+                names.len()
+            )));
         }
         let (mut keys, payer) = (Vec::new(), self.around.name);
         for name in names {
@@ -530,7 +539,7 @@ impl Session<'_> {
 
     /// Notes a name under which money is booked. One whose payment or item the books have forgotten is refused.
     fn use_name(&mut self, hash: u64, name: String) -> Result<(), Refusal> {
-        let next = "if this is a different transaction, choose a different name";
+        let next = "if this is a different transaction, choose a different name or reference for it";
         let detail =
             format!("{name} was already booked more than {MEMORY_DAYS} days ago and cannot be booked again; {next}");
         same_or_conflict(self.payer.note_name(hash), detail)

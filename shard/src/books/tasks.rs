@@ -74,14 +74,15 @@ impl Task<'_> {
                  report'",
             ),
             Task::UnshownReturn(own) => {
-                let what = "was reported as returned, but no bank statement shows the return; import the statement, or \
-                            use 'payments report --outcome not_returned'";
+                let what = "was reported as returned, but no bank statement shows the return; import the statement \
+                            that shows the return, or withdraw the report with 'payments report --outcome \
+                            not_returned'";
                 of_payment("unclear_payment", own, what)
             }
             Task::Dispute(own) => of_payment("dispute", own, "is disputed; send your evidence to the payment provider"),
             Task::LostItem(own, item) => {
                 let what = format!(
-                    "paid {}, which was lost in a restore from backup; issue or import that item again",
+                    "was for ledger item {}, which was lost in a restore from backup; issue or import that item again",
                     item.name(payer)
                 );
                 of_payment("reconcile", own, &what)
@@ -89,8 +90,8 @@ impl Task<'_> {
             Task::LostPurchase(own, day) => {
                 let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
                 let next = format!(
-                    "if the change had taken effect, make only that change again before {day}. On that day the payment \
-                     becomes unapplied cash"
+                    "if the subscription change had taken effect before the restore, repeat exactly that change before \
+                     {day}. Otherwise, on that day, the payment becomes unapplied cash"
                 );
                 of_payment(
                     "reconcile",
@@ -99,8 +100,8 @@ impl Task<'_> {
                 )
             }
             Task::LostCredit(item) => {
-                let next = "enter that payment or credit note again. If you already did and it was applied to another \
-                            bill, run 'payers uphold' to confirm that this amount is owed";
+                let next = "enter the lost payment or credit note again. If you have already entered it again and it \
+                            was applied to another bill, run 'payers uphold' to confirm that this amount is owed";
                 let amount = item.rest.in_currency(item.currency);
                 (
                     "reconcile",
@@ -124,7 +125,7 @@ impl Task<'_> {
                 ("contested", item.name(payer), detail)
             }
             Task::Uncollected(item) => {
-                let detail = "collection failed, and no automatic retry is left that could succeed; collect the item \
+                let detail = "collection failed, and automatic retries are used up or cannot succeed; collect the item \
                               with 'payments pay', or write it off with 'payers write-off'";
                 ("uncollected", item.name(payer), detail.to_owned())
             }

@@ -108,8 +108,8 @@ pub enum AuditCommand {
     Verify {
         /// File written by 'audit export', or - for standard input
         file: PathBuf,
-        /// Hash of the last line of an earlier export (its head hash). The command then also checks that this export
-        /// starts directly after that line
+        /// Head hash that an earlier 'audit export' printed, which is the hash of that export's last line. Also checks
+        /// that the file being verified continues directly from that earlier export
         #[arg(long, value_name = "HASH")]
         from: Option<String>,
     },

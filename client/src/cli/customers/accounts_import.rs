@@ -34,10 +34,10 @@ pub struct CustomerImportArguments {
     /// CSV or JSON Lines file with the fields `customer`, `since`, `contract` and `catalogue`. Pass `-` to read
     /// standard input
     pub file: PathBuf,
-    /// Catalogue for rows that do not specify one
+    /// Default catalogue for imported customers whose row does not name a catalogue
     #[arg(long, value_name = "NAME")]
     pub catalogue: Option<CatalogueName>,
-    /// Start date for rows that do not specify one, such as 2026-09-18
+    /// Default start date for imported customers whose row has no start date, such as 2026-09-18
     #[arg(long, value_name = "DAY")]
     pub since: Option<String>,
     /// File or directory with the contract templates (standard contracts) that the rows name in their `contract` field.

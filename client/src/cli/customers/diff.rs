@@ -84,7 +84,9 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
         let state = match row.state {
             State::Same => "same as in the cluster".to_owned(),
             State::Differs => format!("{} fields differ", row.changes.len()),
-            State::NewVersion => format!("a new version, {} fields differ from the one before", row.changes.len()),
+            State::NewVersion => {
+                format!("a new version, {} fields differ from the previous version", row.changes.len())
+            }
             State::New => "not in the cluster".to_owned(),
         };
         out.line(&format!("{} {}: {state}{against}", row.kind, row.name));

@@ -62,7 +62,7 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
     }
     for alone in documents.iter().filter(|placed| matches!(placed.document, Document::Plan(_))) {
         out.warn(&format!(
-            "plan {} was only partly validated; include its catalogue to validate it fully",
+            "plan {} was only partly validated; include its catalogue in the files to validate the plan fully",
             alone.document.name()
         ));
     }

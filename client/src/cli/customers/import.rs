@@ -52,8 +52,8 @@ pub struct ImportArguments {
     /// Currency to import. Required if the price list has prices in several currencies
     #[arg(long, value_name = "CODE")]
     pub currency: Option<Currency>,
-    /// File with the previous version of the catalogue. The new version keeps its meters. With --apply, the default is
-    /// the newest version in the cluster
+    /// File with the previous version of the catalogue. The imported version keeps the meters of the previous version.
+    /// With --apply, defaults to the newest catalogue version in the cluster
     #[arg(long, value_name = "CATALOGUE.yaml")]
     pub after: Option<PathBuf>,
     /// Write the catalogue to this file

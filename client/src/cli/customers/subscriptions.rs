@@ -67,14 +67,15 @@ pub enum SubscriptionsCommand {
     Cancel {
         #[command(flatten)]
         common: Common,
-        /// When to end the subscription. `time` ends it as soon as the notice period is over. `next`, the default,
-        /// keeps it active until the end of the billing period in which the notice period ends
+        /// When to end the subscription. With `time`, it ends as soon as the plan's notice period is over. With `next`
+        /// (the default), it also runs for the rest of the billing period that is in progress at that point
         #[arg(long, value_name = "HOW", value_parser = ["time", "next"])]
         settle: Option<String>,
     },
     /// Withdraw a cancellation that has not taken effect
     Reinstate(Common),
-    /// End a subscription on a given day, without notice. The customer receives a proration credit for the unused time
+    /// End a subscription on a given day, ignoring the plan's notice period. The customer receives a proration credit
+    /// for the unused time
     End(Common),
 }
 

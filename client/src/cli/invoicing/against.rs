@@ -184,7 +184,10 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
 /// A document that begins later is taken as if it began with the cycle: that is the question.
 fn moved(effective: CycleId, cycle: CycleId, kind: &str, out: &Out) -> CycleId {
     if effective > cycle {
-        out.say(&format!("the {kind} takes effect in {effective}; the simulation treats it as effective from {cycle}"));
+        out.say(&format!(
+            "the {kind} takes effect in {effective}; the simulation treats it as effective from {cycle}, the simulated \
+             cycle"
+        ));
     }
     effective.min(cycle)
 }

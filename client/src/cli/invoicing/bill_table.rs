@@ -170,7 +170,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
         };
         let refunded = refunded.digits(view.currency);
         out.line(&format!(
-            "of the amount that this bill {what}, {refunded} {} was already credited by credit notes",
+            "credit notes have already credited {refunded} {} of the amount that this bill {what}",
             view.currency
         ));
     }

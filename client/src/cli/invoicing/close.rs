@@ -134,7 +134,7 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
         return Ok(Exit::Ok);
     }
-    out.say(&format!("the cycle is {}; its bills are still being computed", reply.state));
+    out.say(&format!("the billing cycle has the status {}; its bills are still being computed", reply.state));
     out.next("run the same command again to continue; completed work is not repeated");
     Ok(Exit::Unavailable)
 }

@@ -74,7 +74,7 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
 fn find_browser() -> Result<PathBuf, Error> {
     let folders: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
     let mut all = BROWSERS.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
-    let next = "install one, specify its path with --browser, or write an .html file instead";
+    let next = "install one of these browsers, specify its path with --browser, or write an .html file instead";
     all.find(|path| path.is_file())
         .ok_or_else(|| Error::invalid(format!("writing a PDF requires Chromium, Chrome or Edge; {next}")))
 }

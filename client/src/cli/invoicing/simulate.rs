@@ -44,7 +44,7 @@ pub struct Simulate {
     /// with the cycle's bills
     #[arg(long, value_name = "CYCLE", requires = "customer")]
     pub against: Option<CycleId>,
-    /// Customer whose usage to price. Requires --against
+    /// Customer whose actual usage is priced in the simulation. Requires --against
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
     pub customer: Option<AccountId>,
     /// Previously issued bills, oldest first, as printed by 'bills show -o json' or 'simulate -o json'. Amounts already

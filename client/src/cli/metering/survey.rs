@@ -229,9 +229,10 @@ impl Ids {
             if count > left {
                 warning = Some(format!(
                     "{name}: shard {shard} is running out of memory for deduplication. The file has about {count} \
-                     record IDs for it, but only {left} more fit (capacity {all}). The shard will forget its largest \
-                     producer's oldest IDs, and reject that producer's usage from the same period with ID_TOO_OLD. To \
-                     avoid this, push large files with --by-line"
+                     record IDs for this shard, but only {left} more fit (capacity {all}). To make room, the shard \
+                     will forget the oldest IDs of the producer with the most IDs. Records from that producer that are \
+                     as old as the forgotten IDs will be rejected with ID_TOO_OLD. To avoid this, push large files \
+                     with --by-line"
                 ));
             }
         }

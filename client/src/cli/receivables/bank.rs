@@ -55,11 +55,12 @@ pub enum BankCommand {
         /// Mark the entry as a payout from the payment provider
         #[arg(long, conflicts_with_all = ["customer", "payer", "items", "other"])]
         provider: bool,
-        /// Match the statement entry to this payment, or to the bank's return of this payment. If the entry covers
-        /// several payments, repeat the option for each payment
+        /// Match the statement entry to this payment, or to the bank's reversal (return) of this payment. If the entry
+        /// covers several payments, repeat the option for each payment
         #[arg(long, value_name = "ID", conflicts_with_all = ["customer", "payer", "items", "other", "provider"])]
         payment: Vec<String>,
-        /// Match the statement entry to this SEPA file. The entry must be the total of the file's payments for one day
+        /// Match the statement entry to the SEPA file with this name. Use this option when the bank books all of the
+        /// file's payments for one day as a single total
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
         /// Undo an incorrect match. The ledger postings are reversed, and the statement entry becomes unmatched again

@@ -27,7 +27,7 @@ pub enum EndpointsCommand {
         #[arg(long, value_name = "ACCOUNT")]
         customer: Option<AccountId>,
         /// Version of the signing secret. Set a higher number to rotate the secret. Webhooks are then signed with both
-        /// secrets for 24 hours
+        /// the old and the new secret for 24 hours
         #[arg(long, value_name = "N")]
         round: Option<u32>,
         /// Pause webhook delivery. When you turn the endpoint on again, delivery continues where it stopped
@@ -41,7 +41,8 @@ pub enum EndpointsCommand {
         /// Name of the webhook endpoint
         name: String,
     },
-    /// Resend an event to a webhook endpoint, along with all later events of the customers in the same partition (slot)
+    /// Resend events to a webhook endpoint, starting from a given event. Later events are resent for all customers in
+    /// the same customer partition (slot) as that event
     Replay {
         /// Name of the webhook endpoint
         name: String,

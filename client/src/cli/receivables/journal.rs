@@ -29,7 +29,7 @@ pub enum JournalCommand {
         /// Output format of the journal
         #[arg(long = "as", value_enum)]
         dialect: Dialect,
-        /// Level of detail of the transactions
+        /// Whether the journal lists individual transactions or daily totals
         #[arg(long, value_enum, default_value_t = JournalDetail::Payer)]
         by: JournalDetail,
         /// File to write the journal to. Defaults to standard output

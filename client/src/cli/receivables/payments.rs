@@ -106,7 +106,7 @@ pub enum PaymentsCommand {
     /// After restoring a backup, recover the payments that were made since the backup was created. Exits with 2 if some
     /// payments cannot be recovered
     Reconcile {
-        /// All SEPA files that were created since the backup
+        /// SEPA files to recover payments from. Pass every file that 'bank file' created after the backup was taken
         #[arg(long, value_name = "FILE", num_args = 1..)]
         bank_file: Vec<PathBuf>,
         /// Resume payments and webhooks after the reconciliation

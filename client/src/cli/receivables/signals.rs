@@ -61,7 +61,7 @@ pub struct WatchArguments {
     /// Raise an alert when one hour of usage costs far more than usual
     #[arg(long)]
     burst: bool,
-    /// Minimum cost increase required to raise a --burst alert. Defaults to 10
+    /// Minimum amount by which an hour's cost must exceed the usual cost to raise a --burst alert. Defaults to 10
     #[arg(long, value_name = "AMOUNT", conflicts_with_all = ["limit", "budget"])]
     floor: Option<String>,
 }

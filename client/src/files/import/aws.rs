@@ -255,9 +255,9 @@ impl<'a> Reader<'a> {
             self.list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
         }
         match &dated[..split] {
-            [.., (before, one, _), (at, two, _)] if before == at => {
-                Err(format!("the prices {one} and {two} both take effect at {at}"))
-            }
+            [.., (before, one, _), (at, two, _)] if before == at => Err(format!(
+                "the prices {one} and {two} both take effect at {at}, so it is unclear which price to import"
+            )),
             [.., (_, key, term)] => Ok((key, term)),
             [] => Err(match dated.first() {
                 Some((at, ..)) => format!(

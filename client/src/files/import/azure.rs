@@ -117,7 +117,7 @@ fn add(meters: &mut BTreeMap<String, Meter>, row: Row, spot: Spot) {
         (_, Err(bad)) => Some(format!("retailPrice: {bad}")),
         (Ok(begin), Ok(rate)) => match meter.rates.insert(begin, rate) {
             Some(other) if other != rate => {
-                Some(format!("the tier that starts at {begin} has two prices, {other} and {rate}"))
+                Some(format!("the price tier that starts at quantity {begin} has two prices, {other} and {rate}"))
             }
             _ => None,
         },

@@ -297,7 +297,10 @@ impl Meters {
         let own =
             (before.service.as_str(), before.usage_type.as_str()) == (item.service.as_str(), item.usage_type.as_str());
         if !own || before.aggregation != Aggregation::Sum {
-            return Err(format!("the previous catalogue version already uses the meter name {id} for different usage"));
+            return Err(format!(
+                "the previous catalogue version already uses the meter name {id} for different usage (another service, \
+                 usage type or aggregation)"
+            ));
         }
         match attributes.iter().find(|name| !before.attributes.contains(name)) {
             None => Ok(()),
@@ -325,8 +328,11 @@ fn drop_ambiguous(
         let (one, other) = (&items[*first], &items[*second]);
         if alike(one, other) {
             if out.insert(*second) {
-                let message =
-                    format!("product {} has the same usage, price and unit as product {}", other.sku, one.sku);
+                let message = format!(
+                    "product {} has the same usage, price and unit as product {}, so the two are imported as one \
+                     product",
+                    other.sku, one.sku
+                );
                 notes.push(Note::new(Treatment::Repeated, &other.spot, message));
                 alias.insert(other.sku.clone(), one.sku.clone());
             }
@@ -383,11 +389,12 @@ fn pools_of(
         let units: BTreeSet<&str> = members.iter().map(|(unit, _)| unit.as_str()).collect();
         let refusal = match units.iter().copied().collect::<Vec<_>>().as_slice() {
             _ if documents.last().is_some_and(|last| last.id == pool.id) => Some("the entry appears twice".to_owned()),
-            _ if pool.units > BOUND_MAX || pool.units == Quantity::ZERO => {
-                Some(format!("its size of {} units is out of range", pool.units))
-            }
+            _ if pool.units > BOUND_MAX || pool.units == Quantity::ZERO => Some(format!(
+                "the pool's free quantity of {} units is out of range; it must be above 0 and at most {BOUND_MAX}",
+                pool.units
+            )),
             _ if check_name("pool", &pool.id).is_err() => Some("its ID is not a valid name".to_owned()),
-            [] => Some("the catalogue contains none of the products that these free units apply to".to_owned()),
+            [] => Some("the catalogue contains none of the products that this free-tier pool applies to".to_owned()),
             [_] => None,
             several => Some(format!("its products use different units: {}", several.join(", "))),
         };
@@ -414,8 +421,8 @@ fn told(pool: &Pool, units: &BTreeSet<&str>, missing: &[&str], notes: &mut Vec<N
     let spot: &Spot = &pool.spot;
     if let Some(unit) = units.iter().find(|unit| **unit != pool.unit) {
         let message = format!(
-            "free-tier pool {} uses the unit {}, but its products use the unit {unit}; the pool was imported as {} \
-             {unit}",
+            "free-tier pool {} uses the unit {}, but its products use the unit {unit}; the pool's free quantity was \
+             imported as {} {unit}",
             pool.id, pool.unit, pool.units
         );
         notes.push(Note::new(Treatment::Taken, spot, message));

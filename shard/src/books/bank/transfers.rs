@@ -93,7 +93,8 @@ impl Session<'_> {
         // A payment moves once each way. More money under its id is something else, which a person has to place.
         if let Some(EntryLink { id: known, .. }) = payment.entry(is_return) {
             let detail = format!(
-                "payment {id} is already matched to bank entry {known}; this entry must be a different payment"
+                "payment {id} is already matched to bank entry {known}; the entry that you are matching must be a \
+                 different payment"
             );
             return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
         }
@@ -149,7 +150,7 @@ impl Session<'_> {
             let has_left = self.payer.covered_by(PaymentState::has_left);
             if let Some(key) = self.payer.payments[at].covers.iter().find(|key| has_left.binary_search(key).is_ok()) {
                 let detail = format!(
-                    "another payment for {} is pending; wait for that payment to finish",
+                    "another payment for ledger item {} is pending; wait for that payment to finish",
                     key.name(self.around.name)
                 );
                 return Err(Refusal::new(Reason::InUse, detail));

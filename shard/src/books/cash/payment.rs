@@ -170,7 +170,8 @@ pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<()
         return Ok(());
     }
     Err(format!(
-        "{fee} is not a valid fee for this payment; a fee must be between 0 and {}, in whole minor units",
+        "{fee} is not a valid fee for this payment; a fee must be between 0 and {}, in whole minor units of the \
+         currency, such as cents",
         most.in_currency(currency)
     ))
 }

@@ -57,7 +57,10 @@ impl Session<'_> {
         let (name, today) = (self.around.name, self.today);
         let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
         let card = card.ok_or_else(|| {
-            invalid(format!("the first usable payment method of payer '{name}' must be a card; add a card"))
+            invalid(format!(
+                "the first usable payment method of payer '{name}' must be a card, because --after-payment charges a \
+                 card first; add a card"
+            ))
         })?;
         let instrument = (card.name.clone(), card.means.clone());
         self.check_may_try(card)?;

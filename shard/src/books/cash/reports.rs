@@ -58,7 +58,10 @@ impl Session<'_> {
         let is_charged_back = payment.is_charged_back() && !payment.is_confirmed(NoticeKind::is_return);
         match (&payment.failure, payment.other_reason(notice)) {
             (Some((known, _)), Some(class)) if payment.is_failure_confirmed() && class != *known => {
-                let (known, next) = (known.word(), "report the payment without --code, or leave it unchanged");
+                let (known, next) = (
+                    known.word(),
+                    "report the payment without --code, or keep the failure reason that is already recorded",
+                );
                 let detail = format!(
                     "the bank or the payment provider already reported why payment {id} failed: {known}; {next}"
                 );
@@ -134,7 +137,11 @@ impl Session<'_> {
         let payment = &self.payer.payments[at];
         let why = match (payment.state, payment.entry(true)) {
             (PaymentState::Received, _) => return Ok(()),
-            (_, Some(entry)) => format!("was returned according to bank entry {}; use 'bank place --undo'", entry.id),
+            (_, Some(entry)) => format!(
+                "was returned according to bank entry {}; use 'bank place --undo' on that entry if it was matched by \
+                 mistake",
+                entry.id
+            ),
             _ if payment.is_charged_back() => {
                 "was charged back; only the payment provider can end the dispute".to_owned()
             }
@@ -144,7 +151,8 @@ impl Session<'_> {
                     .to_owned()
             }
             _ if payment.is_undone() => {
-                "was reversed when its bank entry was unmatched; match that entry again".to_owned()
+                "was reversed when its bank entry was unmatched; match that bank entry again with 'bank place'"
+                    .to_owned()
             }
             (PaymentState::Returned, None) => {
                 self.drop_notes(at, |own| own.outcome.is_return());

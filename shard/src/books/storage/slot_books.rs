@@ -225,7 +225,10 @@ impl SlotBooks {
         let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("bank entry {id} {what}")));
         match (&entry.placement, entry.stage) {
             (_, EntryStage::Undoing) => {
-                return refuse("is only partly unmatched; run 'bank place --undo' again".into());
+                return refuse(
+                    "is only partly unmatched, because an earlier undo did not finish; run 'bank place --undo' again"
+                        .into(),
+                );
             }
             (_, EntryStage::Undone) if !by_hand => {
                 return refuse(

@@ -128,7 +128,7 @@ impl SubscriptionRequest {
             (SubscriptionRequest::End(..), Some(known)) if day <= known.from => {
                 let (began, next) = (
                     known.from.date(),
-                    "set --from to a later day, and issue a credit note to cancel the subscription's charges",
+                    "set --from to a later day to end the subscription, then issue a credit note to cancel its charges",
                 );
                 let detail = format!("subscription {id} starts on {began} and must last at least one day; {next}");
                 return Err(Refusal::new(Reason::InvalidValue, detail));
@@ -254,7 +254,8 @@ fn check_day(
     }
     if let Some(until) = until.filter(|until| *until <= calendar.cycle_of(day)) {
         let detail = format!(
-            "the contract of customer '{}' ends before cycle {until}; apply a contract that covers the requested day",
+            "the contract of customer '{}' ends before cycle {until}; apply a contract that covers the day of the \
+             subscription change",
             row.hierarchy.root
         );
         return Err(Refusal::new(Reason::VersionConflict, detail));

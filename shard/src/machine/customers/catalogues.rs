@@ -190,9 +190,9 @@ impl State {
         }
         let lost = DEFAULT_ORDER.iter().filter(|stage| bits_of([*stage]) & lost != 0).map(|stage| stage.name());
         let detail = format!(
-            "this version of catalogue '{name}' omits the stages [{}], but the contracts of {} customers need them: \
-             {}; add them to `stages` in the catalogue or in those contracts, or list the customers in `not_for` to \
-             keep them on the previous version",
+            "this version of catalogue '{name}' omits the stages [{}] (steps of the bill calculation), but the \
+             contracts of {} customers need them: {}; add the missing stages to `stages` in the catalogue or in those \
+             contracts, or list the customers in `not_for` to keep them on the previous version",
             lost.collect::<Vec<_>>().join(", "),
             roots.len(),
             listed(&roots)

@@ -61,8 +61,8 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
         if let Some(other) = goes_on.filter(|other| *other != begins) {
             return refuse(format!(
                 "this version would move the start of the current contract year of clause {} from {begins} to {other}; \
-                 set `starts: {begins}` in the clause to continue the year, or give the clause a new `id` to start a \
-                 new year",
+                 set `starts: {begins}` in the clause to continue the current contract year, or give the clause a new \
+                 `id` to start a new year",
                 clause.id
             ));
         }
@@ -70,7 +70,7 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
             return refuse(format!(
                 "commitment {} cannot be removed, because its contract year is still running in {next}; keep the \
                  clause in the new version. To end the commitment, set `until: {}`, which charges any shortfall on the \
-                 bill for {next}, or set the year's amount in `years` to 0",
+                 bill for {next}. Alternatively, set the current contract year's amount in `years` to 0",
                 clause.id,
                 next.next()
             ));
@@ -108,8 +108,8 @@ fn check_price_years(
     }
     refuse(format!(
         "this contract version would interrupt the contract year that started in {begins}, leaving the annual minimum \
-         of price {} unbilled; set `starts: {begins}` to continue that year, or end the previous contract version with \
-         `until: {effective}`",
+         of price {} unbilled; set `starts: {begins}` in the new version to continue that year, or end the previous \
+         contract version with `until: {effective}`",
         price.id
     ))
 }
@@ -184,7 +184,8 @@ fn check_subscriptions(
         if index * months > COMPARED_MONTHS_MAX {
             return refuse(format!(
                 "too many subscriptions are backdated: checking more than {index} subscriptions against {months} \
-                 months of bills exceeds the limit of {COMPARED_MONTHS_MAX} checks; start these subscriptions on {}",
+                 months of bills exceeds the limit of {COMPARED_MONTHS_MAX} checks; start these subscriptions on {} \
+                 instead of backdating them",
                 start.date()
             ));
         }
@@ -207,8 +208,8 @@ fn check_subscriptions(
             return refuse(format!(
                 "subscription {} cannot be backdated, because cycles before {effective} are closed or use another \
                  contract version; start or end the subscription on {} or later, and bill the difference with a \
-                 `custom_line` clause. The difference is {change} at current prices, so adjust it if prices have \
-                 changed",
+                 `custom_line` clause. At current prices, backdating would change the charges by {change}; adjust that \
+                 amount if prices were different in those cycles",
                 own.id,
                 start.date()
             ));
@@ -269,7 +270,7 @@ pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Opti
     if bytes > GOVERNING_BYTES_MAX {
         let detail = format!(
             "the {} contract versions that apply to the open cycles of customer '{}' are too large: they total {bytes} \
-             bytes, but the limit is {GOVERNING_BYTES_MAX}; close some cycles first",
+             bytes, but the limit is {GOVERNING_BYTES_MAX}; close the customer's oldest open cycles first",
             governing.len(),
             row.hierarchy.root
         );

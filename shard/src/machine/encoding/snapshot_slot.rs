@@ -348,11 +348,12 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
         |number: u32| if (number as usize) < series { Ok(number) } else { Err("a counter refers to a missing series") };
     for mut packed in part.cells.iter().map(|bytes| Unpacker(bytes)) {
         let (lane, table, mut number) = (packed.number::<usize>()?, &data.series, 0_u32);
-        let lane = data
-            .counters
-            .lanes
-            .get_mut(lane)
-            .ok_or_else(|| format!("counter lane {lane} is not below the limit of {LANES}"))?;
+        let lane = data.counters.lanes.get_mut(lane).ok_or_else(|| {
+            format!(
+                "the snapshot refers to counter lane {lane} (one cycle's usage counters), but lane numbers must be \
+                 below {LANES}"
+            )
+        })?;
         while !packed.is_empty() {
             number = known(number.saturating_add(packed.number()?))?;
             lane.cover(number, series, &|number| table.meta_of(number));

@@ -52,8 +52,8 @@ impl View {
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let open = row.cycles.open;
             let detail = format!(
-                "the usage of customer '{root}' for cycle {cycle} is not in memory; request cycle {open} or the cycle \
-                 after it"
+                "the usage of customer '{root}' for cycle {cycle} is not in memory, because that cycle is not open; \
+                 request cycle {open} or the cycle after it"
             );
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         }

@@ -158,7 +158,7 @@ fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
     if is_stale {
         let detail = format!(
             "the request identifies its usage series by outdated numbers (generation {}, while slot {} is at \
-             generation {table}); send the full series definitions again",
+             generation {table}); send the request again with each series' full definition (account and dimensions)",
             segment.generation, segment.slot
         );
         return Err(Refusal::new(Reason::StaleSeries, detail));

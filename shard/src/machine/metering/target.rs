@@ -106,8 +106,8 @@ impl Target {
         let root = &data.roots[data.series.members[owner as usize].root];
         if root.catalogue() != catalogue {
             let detail = format!(
-                "account '{}' {} at the usage time {at}, and that customer uses a different catalogue; send the full \
-                 series definition (account and dimensions) again",
+                "account '{}' {} at the usage time {at}, and that customer uses a different catalogue; send the record \
+                 again with its full series definition (account and dimensions)",
                 member.account,
                 belongs_to(root.name())
             );

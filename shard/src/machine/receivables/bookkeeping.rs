@@ -331,7 +331,7 @@ impl Bookkeeper<'_> {
         {
             return Err(Refusal::new(
                 Reason::VersionConflict,
-                "the contract has changed since this purchase was priced",
+                "the contract has changed since this purchase was priced; send the subscription change again",
             ));
         }
 
@@ -428,8 +428,12 @@ fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<Paye
         ));
     }
     let found = found.or_else(|| by_account.next().filter(|_| by_account.next().is_none()));
-    let missing =
-        || Refusal::new(Reason::NotFound, format!("no payer was found for payment {id} or for its bank account"));
+    let missing = || {
+        Refusal::new(
+            Reason::NotFound,
+            format!("no payer was found for payment {id} or for its bank account in the bank file"),
+        )
+    };
     found.map(|(key, _)| key.clone()).ok_or_else(missing)
 }
 

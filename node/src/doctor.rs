@@ -104,8 +104,8 @@ async fn check_all(config: &Config) -> Vec<Check> {
             ));
             let others = config.join.iter().chain(config.members.iter().map(|member| &member.address));
             if others.clone().next().is_none() {
-                let detail = "not checked, because --join lists no nodes; run 'reckoner cluster status' to check a \
-                    running cluster";
+                let detail = "the other nodes were not checked, because --join lists no nodes; run 'reckoner \
+                    cluster status' to check a running cluster";
                 checks.push(Check::new("other nodes", Grade::Ok, detail.to_owned()));
             }
             for address in others {
@@ -164,7 +164,8 @@ fn limits(config: &Config) -> impl Iterator<Item = Check> {
             bytes > config.ids_bytes_max,
             "memory",
             found,
-            "the record ids kept for deduplication can fill all of this memory; add memory, or lower `ids_bytes_max`",
+            "the record ids kept for deduplication can fill all of the node's memory; add memory, or lower \
+             `ids_bytes_max`",
         )
     });
     let files =

@@ -290,8 +290,8 @@ fn check_disk(config: &Config, data: &DataDir) -> Result<(), BadSetting> {
     match Room::of(data.path(), free_min).space() {
         Ok(Space { total, .. }) if free_min >= total => {
             let message = format!(
-                "the value {free_min} is too large, because the disk of --data-dir has only {total} bytes in total; \
-                 lower it, or set it to 0 for the default"
+                "the minimum free space of {free_min} bytes is too large, because the disk of --data-dir has only \
+                 {total} bytes in total; lower it, or set it to 0 for the default"
             );
             Err(BadSetting { setting: "disk_free_min_bytes", message })
         }
@@ -323,22 +323,23 @@ fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &
     };
     if let Some(shards) = config.shards.filter(|shards| *shards != known.shards) {
         let message = format!(
-            "{shards} shards were requested, but this cluster was created with {} shards; remove the setting, or \
-             start a new cluster in an empty --data-dir",
+            "{shards} shards were requested, but this cluster was created with {} shards; omit --shards, or start a \
+             new cluster in an empty --data-dir",
             known.shards
         );
         return Err(bad("--shards", message));
     }
     if let Some(id) = config.node_id.filter(|id| *id != known.node_id) {
-        let message = format!("this setting is {id}, but the data directory belongs to node {}", known.node_id);
+        let message =
+            format!("the configured node id is {id}, but the data directory belongs to node {}", known.node_id);
         return Err(bad("node_id", message));
     }
     if !config.members.is_empty() {
         let mut asked = config.members.clone();
         asked.sort_by_key(|member| member.id);
         if asked != known.members {
-            let message = "this setting differs from the list of members that the cluster was created with; restore \
-                the original list"
+            let message = "the configured list of nodes differs from the list that the cluster was created with; \
+                restore the original list"
                 .to_owned();
             return Err(bad("members", message));
         }

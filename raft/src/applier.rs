@@ -308,7 +308,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         }
         match self.current.take() {
             Some(stored) => snapshot_of(stored),
-            None => Err(io::Error::other("there is no state to take a snapshot of")),
+            None => Err(io::Error::other("cannot take a snapshot, because the replica has no stored state")),
         }
     }
 }

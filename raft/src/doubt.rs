@@ -149,7 +149,7 @@ impl Host {
                 true
             }
             Err(error) => {
-                tracing::warn!(group = %group.id(), %error, "could not record the end of the log; retrying");
+                tracing::warn!(group = %group.id(), %error, "could not record where this replica's log ends; retrying");
                 false
             }
         }
@@ -167,7 +167,7 @@ impl Host {
             Ok(Answer::LogEnd(end)) => Some(end),
             Ok(_) => None,
             Err(error) => {
-                tracing::debug!(%group, %node, %error, "could not get the end of the peer's log");
+                tracing::debug!(%group, %node, %error, "could not find out from another node where its log ends");
                 None
             }
         }

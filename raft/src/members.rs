@@ -68,7 +68,9 @@ impl Group {
 
         let current = self.status();
         if !current.voters.contains(&to) {
-            return Err(Error::unavailable(format!("node {to} is not a voter, so it cannot become the leader")));
+            return Err(Error::unavailable(format!(
+                "node {to} is not a voter (voting replica), so it cannot become the leader"
+            )));
         }
 
         // The transfer ends when any other node leads, and succeeds only if that node is `to`.

@@ -90,7 +90,7 @@ impl Host {
         let sending = async move {
             let sent = host.ship_state(&group, to, address).await;
             if let Err(reason) = sent {
-                tracing::warn!(group = %group.id(), %to, reason, "could not send the replica's state to a peer");
+                tracing::warn!(group = %group.id(), %to, reason, "could not send the replica's state to another node");
             }
         };
         tokio::spawn(self.inner.seeds.scope(sending));

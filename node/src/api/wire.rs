@@ -89,5 +89,6 @@ pub fn until_out(at: Timestamp) -> Option<i64> {
 
 /// A bill's or archive's id.
 pub fn content_in(bytes: &[u8]) -> Result<ContentId, ApiError> {
-    ContentId::from_bytes(bytes).ok_or_else(|| ApiError::invalid("the ID of a bill or archive must be 38 bytes long"))
+    ContentId::from_bytes(bytes)
+        .ok_or_else(|| ApiError::invalid("the ID of a bill or archive page must be 38 bytes long"))
 }

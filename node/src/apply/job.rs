@@ -258,7 +258,11 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
     let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
     let problem = |root: &AccountId| {
         let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
-        unknown("not_for", message, "list only customers that use this catalogue, as shown by 'accounts list'")
+        unknown(
+            "not_for",
+            message,
+            "in `not_for`, list only customers that use this catalogue, as shown by 'accounts list'",
+        )
     };
     Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
 }
@@ -292,8 +296,8 @@ async fn check_members(
                     "account '{account}' {} during a period in which this hierarchy also lists it",
                     belongs_to(&other.root)
                 ),
-                "end the account's membership in the other hierarchy first, or set `from` and `until` so that the \
-                 periods do not overlap",
+                "end the account's membership in the other hierarchy first, or set `from` and `until` on the account \
+                 so that it belongs to only one hierarchy at a time",
             ));
         }
         if problems.is_empty() {
@@ -391,8 +395,8 @@ async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocume
         None => format!("account '{}' does not belong to any customer at {}", transfer.account, transfer.at),
     };
     let help = format!(
-        "run 'reckoner accounts show {}' to find the customer that owns the account on that date, then move the \
-         account from that customer",
+        "run 'reckoner accounts show {}' to find the customer that owns the account on the date of the move, then \
+         move the account from that customer",
         transfer.account
     );
     Ok(vec![unknown("from", message, &help)])

@@ -61,9 +61,12 @@ pub async fn run(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> StepRe
         StepKind::Hierarchy | StepKind::Contract => put(context, job, step).await,
         StepKind::Directory => directory(context, job, step).await,
         StepKind::TransferAccount => transfer_account(context, job, step).await,
-        StepKind::Unspecified => {
-            Err(Refusal::new(Reason::Malformed, "this version does not support the job step; upgrade this node").into())
-        }
+        StepKind::Unspecified => Err(Refusal::new(
+            Reason::Malformed,
+            "this node's version of Reckoner does not support a step of the \
+                job that applies the documents; upgrade this node",
+        )
+        .into()),
     };
     done.map_or_else(StepResult::from, StepResult::Done)
 }

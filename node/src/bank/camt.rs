@@ -163,7 +163,7 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let closing = balance(statement, "CLBD").ok_or("the closing balance (CLBD) is missing")?;
     let currency = statement.text("Acct/Ccy").or_else(|| opening.first("Amt")?.currency.as_deref());
     let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
-    let currency = currency.ok_or("the account has no valid currency code, such as EUR")?;
+    let currency = currency.ok_or("the bank account has no valid currency code, such as EUR")?;
     let closed_on = closing.text("Dt/Dt").or(closing.text("Dt/DtTm")).and_then(|day| read_day(day).ok());
     let (opening, closing) = (signed_amount(opening, currency)?, signed_amount(closing, currency)?);
 
@@ -290,9 +290,12 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
     let mut sum = StatementEntry {
         key: EntryKey::default(),
         statement: 0,
-        day: read_day(
-            day.ok_or_else(|| format!("the entry of {} has no booking date or value date", amount_text(amount)))?,
-        )?,
+        day: read_day(day.ok_or_else(|| {
+            format!(
+                "the bank statement entry with the amount {} has no booking date or value date",
+                amount_text(amount)
+            )
+        })?)?,
         amount,
         currency: currency.into(),
         reference: None,

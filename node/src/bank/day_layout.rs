@@ -107,14 +107,14 @@ impl<'s> DayLayout<'s> {
             }
             (overlap, true) if is_further || overlap.is_none() => beside(last.0),
             (_, true) => Err(format!(
-                "{name} may duplicate entries that are already imported; \
-                 if all its entries are new, import it with --further"
+                "{name} may duplicate entries that are already imported; if all entries in this bank statement are \
+                 new, import it with --further"
             )),
             (Some((start, known)), false) if !is_further || known.contains(&false) => laid(start, known),
             (None, false) if self.leads(own.closing, first.1) => beside(first.0 - own.turnover),
             _ => {
-                let next = "import that day's statements in order, and skip any statement that only repeats entries \
-                    of the others";
+                let next = "import that day's bank statements in order, and skip any statement whose entries all \
+                    appear in the other statements";
                 Err(format!(
                     "{name} does not line up with the statements already imported for that day, which take the \
                      balance from {from} to {to}; {next}"

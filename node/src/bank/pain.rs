@@ -295,7 +295,7 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
     let stated = (body.required("GrpHdr/NbOfTxs")?.parse(), read_amount(body.required("GrpHdr/CtrlSum")?)?);
     if stated != (Ok(count), sum) {
         return Err(format!(
-            "the file has {count} payments totalling {}, which does not match its header",
+            "the SEPA file has {count} payments totalling {}, but its header states a different count or total",
             amount_text(sum)
         ));
     }

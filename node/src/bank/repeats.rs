@@ -35,8 +35,8 @@ pub fn sort_out(file: &mut StatementFile, known: &[KnownSpan], is_further: bool)
     let Some(own) = file.spans.iter().find(|own| !is_further && is_twin(own)) else { return Ok(()) };
     let other =
         if known.iter().any(|other| is_equal_but_for_id(own, other)) { "a different ID" } else { "different entries" };
-    let next = "if this file is another copy of that statement, skip it; if it is an additional statement for the \
-        same day, import it with --further";
+    let next = "if this file is another copy of the imported bank statement, skip it; if it is an additional \
+        statement for the same day, import it with --further";
     Err(format!("{} was already imported with {other}; {next}", own.name()))
 }
 
@@ -55,8 +55,8 @@ pub fn check_dates(all: &[KnownSpan], count: usize) -> Result<(), String> {
     let Some((own, other)) = pairs.find(may_repeat).filter(|_| gaps(all).len() > gaps(known).len()) else {
         return Ok(());
     };
-    let next = "if the bank has only changed the dates, skip this statement; if it is a new statement, import the \
-        missing earlier statements first, or import it with --further";
+    let next = "if the bank has resent the same statement with different dates, skip it; if the statement is new, \
+        import the missing earlier statements first, or import it with --further";
     Err(format!("{} may be a duplicate of {}; {next}", own.name(), other.name()))
 }
 

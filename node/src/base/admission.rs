@@ -91,13 +91,11 @@ impl Full {
     /// What a caller is told.
     pub fn message(&self) -> String {
         match self.scarce {
-            Scarce::Room => {
-                "the node has reached its limit of records or bytes that are waiting to be processed".to_owned()
-            }
+            Scarce::Room => "the node's queue of usage records waiting to be processed is full".to_owned(),
             Scarce::Share(slot) => {
                 format!(
                     "the customers in slot (partition) {slot} have too many records waiting to be processed; one slot \
-                     may use only 1/{SLOT_SHARE} of the node's limit"
+                     may fill only 1/{SLOT_SHARE} of the node's queue"
                 )
             }
             Scarce::Memory => "the node has reached its memory limit; raise `memory_max_bytes` or add nodes".to_owned(),

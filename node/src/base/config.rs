@@ -290,7 +290,7 @@ impl Config {
         ];
         for (setting, value) in positive {
             if value == 0 {
-                return Err(bad(setting, "the value is 0; set it to a positive number"));
+                return Err(bad(setting, "this setting cannot be 0; set it to a positive number"));
             }
         }
         if let Some(election_ms) = self.election_timeout_ms
@@ -317,14 +317,14 @@ impl Config {
         if self.tls_cert_file.is_some() != self.tls_key_file.is_some() {
             return Err(bad(
                 "tls_cert_file",
-                "this setting must be used together with `tls_key_file`; set both or neither",
+                "`tls_cert_file` must be used together with `tls_key_file`; set both or neither",
             ));
         }
         let jwt = [&self.jwt_issuer, &self.jwt_audience, &self.jwt_keys].map(Option::is_some);
         if jwt.contains(&true) && jwt.contains(&false) {
             return Err(bad(
                 "jwt_issuer",
-                "this setting must be used together with `jwt_audience` and `jwt_keys`; set all three or none",
+                "`jwt_issuer` must be used together with `jwt_audience` and `jwt_keys`; set all three or none",
             ));
         }
         if self.jwt_keys.as_ref().is_some_and(|keys| keys.starts_with("http://")) {
@@ -372,8 +372,8 @@ impl Config {
                 Some(id) => Err(bad(
                     "node_id",
                     format!(
-                        "this setting is {id}, but the `members` setting is empty; list the cluster's initial nodes \
-                         in `members`"
+                        "the configured node id is {id}, but the `members` setting is empty; list the cluster's \
+                         initial nodes in `members`"
                     ),
                 )),
             };
@@ -381,7 +381,7 @@ impl Config {
         let id = self.node_id.ok_or_else(|| {
             bad(
                 "node_id",
-                "this setting is required when `members` is set; set it to the id that this node has in `members`",
+                "a node id is required when `members` is set; set `node_id` to the id that this node has in `members`",
             )
         })?;
         if !self.members.iter().any(|member| member.id == id) {

@@ -65,7 +65,8 @@ impl Default for Counts {
             ),
             answered: histogram(
                 "reckoner_usage_batch_seconds",
-                "time that the leader takes to process a usage batch, from admission to ingest results",
+                "time that the leader takes to process a usage batch, from receiving the batch to returning its \
+                 ingest results",
             ),
             flushes: histogram("reckoner_log_flush_seconds", "time from a log write until it is flushed to disk"),
             full: counter("reckoner_usage_batches_without_room_total", "usage batches rejected for lack of capacity"),

@@ -66,7 +66,7 @@ pub fn set_object(message: &mut DynamicMessage, allowed: &[&Field], json: &str, 
         };
         let choice = field.descriptor.containing_oneof();
         if let Some(other) = choice.and_then(|choice| choices.insert(choice.name().to_owned(), name)) {
-            faults.add(&at, format!("cannot be combined with '{other}'; specify only one of the two"));
+            faults.add(&at, format!("this field cannot be combined with '{other}'; specify only one of the two"));
         }
         let value = match field.descriptor.is_list() {
             true => list(field, raw, &at, faults),

@@ -146,11 +146,12 @@ impl Caller {
 
     /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
     pub fn check_numbering(&self) -> Result<(), ApiError> {
-        let next = "identify the records by `id` instead, or use a token that is also restricted to specific producers";
+        let next = "give each usage record an `id` instead of a sequence number, or use a token that is also \
+            restricted to specific producers";
         let shared = || {
             ApiError::forbidden(format!(
-                "this token is restricted to specific customers, so it cannot send records with sequence numbers, \
-                 because all customers share a producer's sequence; {next}"
+                "this token is restricted to specific customers, so it cannot send records with sequence numbers (one \
+                 producer's sequence covers all customers); {next}"
             ))
         };
         (!self.is_confined() || !self.grant().producers.is_empty()).then_some(()).ok_or_else(shared)
@@ -179,7 +180,12 @@ impl Caller {
 
     /// Counts a call that goes into the audit log.
     pub(super) fn take_change(&self) -> Result<(), ApiError> {
-        let why = || format!("a customer link is limited to {CUSTOMER_CHANGES_MAX} changes per hour; try again later");
+        let why = || {
+            format!(
+                "a link to a customer's billing page is limited to {CUSTOMER_CHANGES_MAX} changes \
+            per hour; try again later"
+            )
+        };
         self.account.changes.take(1).map_err(|wait| ApiError::rate_limited(why(), wait))
     }
 

@@ -248,7 +248,7 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {
         let next = if call.name.starts_with("Usage.") { "; send usage to /v1/events or /v1/usage" } else { "" };
         return forbidden(format!(
-            "the call covers all customers, but the token is restricted to specific customers{next}"
+            "this API call requires access to all customers, but the token is restricted to specific customers{next}"
         ));
     }
     Ok(())

@@ -58,7 +58,8 @@ impl Provider {
             )));
         }
         let key = self.key(source, header.kid.as_deref()).await;
-        let key = key.ok_or_else(|| refused("its signing key is not in the identity provider's key set".to_owned()))?;
+        let key =
+            key.ok_or_else(|| refused("the JWT's signing key is not in the identity provider's key set".to_owned()))?;
 
         // Times are checked below, by the cluster's clock.
         let mut validation = Validation::new(header.alg);
@@ -99,7 +100,7 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
     let (now, seconds) = (now.0 / 1_000_000_000, |name: &str| claims[name].as_f64().map(|seconds| seconds as i64));
     let end = seconds("exp").ok_or("it has no expiry time (`exp`)")?;
     if end <= now {
-        return Err(format!("it expired at {end}, and the current time is {now}; get a new JWT"));
+        return Err(format!("it expired at {end} (Unix time), and the current time is {now}; get a new JWT"));
     }
     let minutes = config.jwt_lifetime_max_minutes;
     if end > now + i64::from(minutes) * 60 + LEEWAY {
@@ -126,7 +127,7 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
         Some([all]) if all == "*" => Vec::new(),
         Some(own) if own.is_empty() || own.iter().any(|name| name.contains('*')) => {
             return Err(
-                "its `customers` claim must be a list of customer IDs without wildcards, or a single * for all \
+                "the JWT's `customers` claim must be a list of customer IDs without wildcards, or a single * for all \
                  customers"
                     .to_owned(),
             );
@@ -139,7 +140,7 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
     let subject = claims["sub"]
         .as_str()
         .filter(|subject| subject.len() <= 255)
-        .ok_or("its subject (`sub`) must be a string of at most 255 bytes")?;
+        .ok_or("the JWT's subject (`sub`) must be a string of at most 255 bytes")?;
     let (id, expires_at_ns) = (format!("jwt:{subject}"), Some(end.saturating_mul(1_000_000_000)));
     Ok(Token { id, name: subject.to_owned(), grant: Some(grant), expires_at_ns, ..Token::default() })
 }

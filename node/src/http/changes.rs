@@ -66,16 +66,16 @@ pub async fn open(
     let full = || {
         ApiError::rate_limited(
             format!(
-                "this node has reached its limit of {WATCHES_MAX} topics across all open change streams; try another \
-                 node"
+                "this node has reached its limit of {WATCHES_MAX} topics (watched items, such as a customer's \
+                 estimate) across all open change streams; try another node"
             ),
             INTERVAL,
         )
     };
     let spent = || {
         let message = format!(
-            "{} has reached its limit of {CALLER_WATCHES_MAX} topics across its open change streams on this node; \
-             close a stream",
+            "{} has reached its limit of {CALLER_WATCHES_MAX} topics (watched items, such as a customer's estimate) \
+             across its open change streams on this node; close a stream",
             caller.name()
         );
         ApiError::rate_limited(message, INTERVAL)

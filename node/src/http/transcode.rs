@@ -192,8 +192,8 @@ fn set_from_headers(
             faults.add(
                 "idempotency-key",
                 format!(
-                    "this header and the field `{}` have the same purpose but different values; set only one of the \
-                     two",
+                    "the idempotency key header and the field `{}` have the same purpose but different values; set \
+                     only one of the two",
                     field.name
                 ),
             );
@@ -218,8 +218,8 @@ fn set_from_headers(
         let Some(positions) = body::at_least(parts) else {
             return faults.add(
                 "reckoner-at-least",
-                "the value is not valid; copy it from the `reckoner-position` header of an earlier response, such as \
-                 5.1.10.1",
+                "this header is not a valid log position; copy the position from the `reckoner-position` header of an \
+                 earlier response, such as 5.1.10.1",
             );
         };
         let slot = request.get_field_by_name("customer").and_then(|customer| Some(slot_of(customer.as_str()?)));

@@ -113,9 +113,9 @@ fn show(report: &Report, out: &Out) {
         report.node, report.cluster, report.others
     ));
     out.say(
-        "run the recovery on the surviving node that has the newest log in every group (compare LAST TERM first, then \
-         LAST INDEX); recovery commits the log entries counted under UNCERTAIN, and loses any later writes that only \
-         other nodes acknowledged",
+        "run the recovery on the surviving node that has the newest log in every Raft group (compare the LAST TERM \
+         column first, then LAST INDEX); recovery keeps the log entries counted in the UNCERTAIN column; any later \
+         writes that only other nodes acknowledged are lost",
     );
     for group in report.groups.iter().filter(|group| !group.votes) {
         out.warn(&format!(
@@ -128,8 +128,8 @@ fn show(report: &Report, out: &Out) {
     }
     if let Some(lost) = &report.lost {
         out.warn(&format!(
-            "{lost}; writes that this node acknowledged after that point are lost, including any issued bills, whose \
-             numbers will be reused"
+            "{lost}; writes that this node acknowledged after that point are lost, including any issued bills; the \
+             numbers of those bills will be reused"
         ));
     }
     if !report.missing.is_empty() {

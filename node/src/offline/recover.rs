@@ -103,7 +103,8 @@ pub enum RecoverError {
     Missing { shards: Vec<u32> },
     #[error(
         "the latest snapshots of shard {shard} and of the cluster metadata disagree about which slots (partitions) \
-         the shard holds, and the log that recorded the move is lost; recover on another node, or restore a backup"
+         the shard holds, and the log that recorded the move is lost; run the recovery on another node, or restore a \
+         backup"
     )]
     Disagree { shard: u32 },
 }

@@ -220,8 +220,12 @@ impl Provider for HttpProvider {
             for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
                 // A cursor that follows numbers out of order would skip entries.
                 let number = entry["number"].as_u64().filter(|number| *number > page.last.unwrap_or(after));
-                let number = number
-                    .ok_or_else(|| format!("the payment provider's records after number {after} are out of order"))?;
+                let number = number.ok_or_else(|| {
+                    format!(
+                        "the payment provider's records after number {after} are out of order; \
+                        each record in its transaction log must have a higher `number` than the previous one"
+                    )
+                })?;
                 page.last = Some(number);
                 match serde_json::from_value(entry) {
                     Ok(entry) => page.entries.push(entry),

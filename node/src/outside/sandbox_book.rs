@@ -203,7 +203,7 @@ impl Book {
             Accepted | Received | Refused => {
                 return Err(
                     "`accepted`, `received` and `refused` cannot be added as events, because the sandbox sets these \
-                     outcomes itself; add a return or a dispute instead"
+                     outcomes itself; add a `returned` or dispute event instead"
                         .to_owned(),
                 );
             }
@@ -220,8 +220,8 @@ impl Book {
             let (event, latest) = (outcome_name(&answer.outcome), outcome_name(latest));
             let follows: Vec<String> = follows.iter().map(outcome_name).collect();
             return Err(format!(
-                "the event {event} cannot be added to payment {id}, whose latest outcome is {latest}; this event can \
-                 only follow {}",
+                "the event {event} cannot be added to payment {id}, whose latest outcome is {latest}; this event is \
+                 allowed only when the latest outcome is {}",
                 follows.join(" or ")
             ));
         }

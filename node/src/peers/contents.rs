@@ -86,7 +86,8 @@ pub async fn named_or_lost(
     for page in &named.lost_pages {
         if read_unless_lost(resources, *page).await?.is_some() {
             return Err(format!(
-                "the archived data of cycle {cycle} became available while this request was running; try again"
+                "the archived data of cycle {cycle} was reported as lost, but was found while this request was \
+                 running; try again"
             ));
         }
     }

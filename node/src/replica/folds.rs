@@ -410,8 +410,9 @@ fn check_size(billed: &BilledRoot) -> Result<(), String> {
     let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
     if bytes > BILLED_BYTES_MAX {
         return Err(format!(
-            "the result of the customer's {bills} bills is too large to store ({bytes} bytes, limit {BILLED_BYTES_MAX}), \
-             because they update {postings} running totals for annual prices and prepaid fees; use fewer of those"
+            "the result of the customer's {bills} bills is too large to store ({bytes} bytes, limit \
+             {BILLED_BYTES_MAX}), because they update {postings} running totals for annual prices and prepaid fees; \
+             reduce the number of annual prices and prepaid fees"
         ));
     }
     Ok(())

@@ -67,7 +67,7 @@ pub async fn check_verdict(
     match tell_of(context, shard, &writers).await? {
         0 => Ok(()),
         _ => Err(ApiError::unavailable(
-            "the shard had to reload the producer's session number (`epoch`); send the batch again",
+            "the shard had to reload the producer's session number (`epoch`); send the batch of usage records again",
         )),
     }
 }

@@ -206,7 +206,11 @@ async fn ask(seeds: &[String], request: JoinRequest, connector: Connector) -> Re
                     is_told = true;
                 }
                 Ok(Err(status)) => {
-                    tracing::debug!(seed, message = status.message(), "the seed node has not assigned a node id yet")
+                    tracing::debug!(
+                        seed,
+                        message = status.message(),
+                        "the seed node (listed in --join) has not assigned a node id yet"
+                    )
                 }
                 Err(_) => tracing::debug!(seed, "the seed node has not responded yet"),
             }
@@ -224,7 +228,7 @@ struct JoiningService {
 fn waiting(address: &str) -> Status {
     let message = format!(
         "{address} is not part of a cluster yet; to create the cluster, run `reckoner cluster init --endpoint \
-         {address}`, and do not repeat it for the other nodes"
+         {address}`, and do not run that command for the other nodes"
     );
     ApiError::Unavailable { reason: NO_CLUSTER, message, retry_after: UNAVAILABLE_RETRY }.into()
 }

@@ -212,7 +212,8 @@ impl CommerceState {
             }
             if of_day.len() != new.rank && !new.is_recorded {
                 let detail = format!(
-                    "another statement for {} was imported at the same time; import this statement again",
+                    "another bank statement for the date {} was imported at the same time; import this statement \
+                     again",
                     new.span.day
                 );
                 return Err(Refusal::new(Reason::VersionConflict, detail));

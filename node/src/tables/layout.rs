@@ -87,7 +87,7 @@ impl MetaState {
         if !follow || layout.shards.iter().any(|row| row.nodes.is_empty()) {
             return Err(invalid(format!(
                 "the shard plan is not valid: new shards must have consecutive ids starting at {}, and each needs at \
-                 least one node; plan the change again",
+                 least one node; request the shard change again",
                 last + 1
             )));
         }
@@ -103,7 +103,7 @@ impl MetaState {
             let is_known = self.has_shard(range.shard) || layout.shards.iter().any(|row| row.shard == range.shard);
             if range.first != next || range.last < range.first || !is_known {
                 return Err(invalid(format!(
-                    "the shard plan does not assign slots {} to {} to a valid shard; plan the change again",
+                    "the shard plan does not assign slots {} to {} to a valid shard; request the shard change again",
                     range.first, range.last
                 )));
             }
@@ -111,7 +111,8 @@ impl MetaState {
         }
         if !layout.ranges.is_empty() && next != SLOTS {
             return Err(invalid(format!(
-                "the shard plan leaves slot {next} and all later slots without a shard; plan the change again"
+                "the shard plan leaves slot {next} and all later slots without a shard; request the shard change \
+                 again"
             )));
         }
 
@@ -155,7 +156,10 @@ impl MetaState {
         let now = owners(self.ranges());
         let is_from = first <= last && last < SLOTS && (first..=last).all(|slot| now[slot as usize] == from);
         if !is_from || from == to || !self.has_shard(to) {
-            return Err(conflict(format!("slots {first} to {last} cannot move from shard {from} to shard {to}")));
+            return Err(conflict(format!(
+                "slots {first} to {last} cannot move from shard {from} to shard {to}; the \
+                slots must all belong to the source shard, and the target must be a different, existing shard"
+            )));
         }
         // Planned for a request that another one has taken the place of since.
         let then = owners(self.desired());

@@ -95,7 +95,8 @@ impl MetaState {
                 applied.map(|is_changed| Outcome { unchanged: !is_changed, ..Outcome::default() })
             }
             Command::Access(AccessChange { change }) => {
-                let applied = self.access.apply(change.ok_or("a metadata log entry has an empty access change")?);
+                let applied =
+                    self.access.apply(change.ok_or("an access control entry in the metadata group's log is empty")?);
                 applied.map(|()| Outcome { audit_entry: self.access.entries(), ..Outcome::default() })
             }
         };

@@ -95,8 +95,8 @@ impl Room {
         }
         let (bytes, free, of_log) = (Bytes(bytes), Bytes(free), Bytes(of_log));
         let message = format!(
-            "waiting for free disk space: {bytes} are needed for {what}, but only {free} are free and {of_log} are \
-             reserved for the log"
+            "waiting for free disk space: {bytes} are needed for {what}, plus {of_log} reserved for the log, but only \
+             {free} are free"
         );
         Err(io::Error::new(io::ErrorKind::StorageFull, message))
     }

@@ -64,7 +64,8 @@ impl AccessService {
     async fn links(&self, caller: &Caller) -> Result<Vec<Token>, ApiError> {
         if !caller.grant().documents.is_empty() {
             return Err(ApiError::forbidden(format!(
-                "{} is restricted to certain document kinds, so it cannot manage customer links",
+                "{} is restricted to certain document kinds, so it cannot manage customer links (links to customers' \
+                 billing pages)",
                 caller.name()
             )));
         }
@@ -174,7 +175,8 @@ impl Access for AccessService {
         grant::check(&grant).map_err(ApiError::invalid)?;
         if let Some(what) = grant::excess(caller.grant(), &grant) {
             return Err(ApiError::forbidden(format!(
-                "{} cannot create a token with more access than it has itself; narrow the new token's `{what}`",
+                "{} cannot create a token with more access than it has itself; restrict the new token's `{what}` to \
+                 what the calling token allows",
                 caller.name()
             ))
             .into());

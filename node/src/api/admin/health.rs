@@ -259,9 +259,12 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             let text = format!("{missing_bills} bills or archives of shard {shard}{cycles} are missing on node {node}");
             let next = match (&facts.unreadable_bills, facts.is_alone) {
                 (Some(why), _) => &format!("they cannot be read at the moment: {why}"),
-                (None, true) => "no other node has a copy, so restore a backup",
+                (None, true) => "no other node has a copy of the missing data, so restore a backup",
                 (None, false) if lost_cycles.is_empty() => "they are being fetched from the other nodes",
-                (None, false) => "no reachable node has a copy, so start the stopped nodes or restore a backup",
+                (None, false) => {
+                    "no reachable node has a copy of the missing data, so start the stopped nodes or \
+                    restore a backup"
+                }
             };
             findings.add_text(Severity::Unprotected, format!("{text}; {next}"));
         }
@@ -302,9 +305,11 @@ fn words_of(state: &ReplicaState) -> Option<String> {
         ReplicaState::Fails(why) => return Some(format!("cannot be opened ({why})")),
         ReplicaState::IsRebuilt(why) => return Some(format!("is being rebuilt ({why})")),
         ReplicaState::Stopped(why) => return Some(format!("has stopped ({why})")),
-        ReplicaState::HasNoMajority => "is the leader, but cannot serve requests without a majority of voters",
+        ReplicaState::HasNoMajority => {
+            "is the leader, but cannot serve requests without a majority of voters (voting replicas)"
+        }
         ReplicaState::IsInDoubt => {
-            "may be stale, because its --data-dir is a copy or was damaged; it is waiting for all other voting \
+            "may be stale, because the node's --data-dir is a copy or was damaged; it is waiting for all other voting \
              replicas to start"
         }
         ReplicaState::HasNoLeader => "has no leader",

@@ -212,7 +212,8 @@ impl Internal for InternalService {
         let JoinRequest { address, ticket, format } = request.into_inner();
         if ticket.len() != 16 || address.is_empty() || address.len() > ADDRESS_BYTES_MAX {
             let message = format!(
-                "a join request needs a 16-byte random ticket and an address of 1 to {ADDRESS_BYTES_MAX} bytes"
+                "a request to join the cluster must contain a `ticket` (a random 16-byte ID) and the node's `address` \
+                 of 1 to {ADDRESS_BYTES_MAX} bytes"
             );
             return Err(ApiError::invalid(message).into());
         }
@@ -238,7 +239,8 @@ impl Internal for InternalService {
         let entry = meta::Entry::decode(entry).map_err(|error| ApiError::invalid(error.to_string()))?;
         let command = entry.command.ok_or_else(|| ApiError::invalid("the proposed log entry contains no command"))?;
         if !is_for_any_node(&command) {
-            let message = "this command cannot be forwarded; only the leader of the metadata group may propose it";
+            let message = "this change to the cluster metadata cannot be forwarded from another node; only the \
+                leader of the metadata group may make it";
             return Err(ApiError::invalid(message).into());
         }
         let outcome = self.0.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, 0))?;
@@ -304,7 +306,10 @@ impl Internal for InternalService {
         let commands = match codec::decode_entry(&commands).map_err(ApiError::invalid)? {
             Entry::Commands { commands, .. } => commands,
             Entry::Usage { .. } => {
-                return Err(ApiError::invalid("this call does not accept usage; send usage with a push call").into());
+                return Err(ApiError::invalid(
+                    "this internal call accepts only commands, not usage records; send usage with a push call",
+                )
+                .into());
             }
         };
         epochs::check(&self.0, &commands).await?;

@@ -80,7 +80,11 @@ fn node(page: &mut Page, context: &Context) {
         context.host.formats().written().into(),
     );
     set("reckoner_ready", "1 if the node is ready to serve all its shards", number(health::is_ready(&findings)));
-    set("reckoner_findings", "Health findings for this node and the Raft groups that it leads", findings.len() as f64);
+    set(
+        "reckoner_findings",
+        "Number of health problems on this node and in the Raft groups that it leads",
+        findings.len() as f64,
+    );
     set(
         "reckoner_groups_open",
         "Open replicas on this node, including the metadata group",
@@ -129,7 +133,7 @@ fn cluster(page: &mut Page, context: &Context) {
     set("reckoner_slots_to_move", "Slots waiting to move to another shard", state.slots_to_move().into());
     set(
         "reckoner_moves_halted",
-        "1 if slot migration is halted and needs an operator",
+        "1 if moving slots between shards has stopped and requires manual action",
         number(!state.halted().is_empty()),
     );
 
@@ -146,7 +150,11 @@ fn cluster(page: &mut Page, context: &Context) {
     set("reckoner_bank_files_max", "Maximum number of SEPA files on record", FILES_MAX as f64);
 
     let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
-    set("reckoner_clocks_trusted", "1 if a majority of the nodes' clocks agree", number(reading.is_trusted));
+    set(
+        "reckoner_clocks_trusted",
+        "1 if the clocks of a majority of nodes agree, which is required to close billing cycles",
+        number(reading.is_trusted),
+    );
     for (node, ahead) in reading.off {
         let help = "Seconds by which a node's clock is ahead of the median of all nodes' clocks; reported only if the \
             offset exceeds 5 s";
@@ -250,7 +258,11 @@ fn group(page: &mut Page, group: &Group) {
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
     set("reckoner_group_stopped", "1 if this replica has stopped", number(status.role == Role::Stopped));
     set("reckoner_group_leads", "1 if this node is the leader", number(status.role == Role::Leader));
-    set("reckoner_group_leaderless", "1 if this node does not know of a leader", number(status.leader.is_none()));
+    set(
+        "reckoner_group_leaderless",
+        "1 if this node does not know which replica is the leader of the Raft group",
+        number(status.leader.is_none()),
+    );
     set("reckoner_group_term", "Current Raft term", status.term as f64);
     set("reckoner_group_elections_total", "Elections and leadership transfers", group.elections() as f64);
     set(
@@ -273,7 +285,7 @@ fn group(page: &mut Page, group: &Group) {
         let (labels, behind) = ([("shard", &*id), ("node", &member.to_string())], last.saturating_sub(matched));
         page.set(
             "reckoner_group_follower_entries_behind",
-            "Log entries by which a member lags behind the leader",
+            "Number of log entries by which the replica on the given node is behind the leader",
             &labels,
             behind as f64,
         );
@@ -287,7 +299,7 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
     set(
         "reckoner_bills_waiting",
-        "Cycle closes and billing runs whose bills have not been issued yet (leader only)",
+        "Number of cycle closes and other billing runs that have started but not yet issued their bills (leader only)",
         waiting.tasks as f64,
     );
     set(
@@ -302,7 +314,7 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
         set("reckoner_check_index", "Log index of the latest replica consistency check", check.index as f64);
         set(
             "reckoner_check_unequal",
-            "1 if the latest consistency check found a difference",
+            "1 if the latest consistency check found a difference between the shard's replicas",
             number(!check.differ.is_empty()),
         );
     }
@@ -311,13 +323,15 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
         let labels = [("shard", &*id), ("limit", name)];
         page.set(
             "reckoner_limit_used",
-            "Amount of a capacity limit that is in use, by the whole shard or by its fullest slot",
+            "Current use of the capacity limit named in the `limit` label; for a per-slot limit, the use in the \
+             shard's fullest slot",
             &labels,
             *used as f64,
         );
         page.set(
             "reckoner_limit_max",
-            "Maximum that a capacity limit allows; usage that would exceed it is rejected",
+            "Maximum allowed by the capacity limit named in the `limit` label; usage that would exceed the maximum is \
+             rejected",
             &labels,
             *max as f64,
         );

@@ -85,7 +85,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     if after.nodes().filter(|node| node.state() == NodeState::Active).count() == 2 {
         risks.push(
             "with only two active nodes, the cluster cannot tolerate the loss of either node, and the cluster \
-             metadata depends on a single node"
+             metadata depends on a single node; add a third node"
                 .to_owned(),
         );
     }

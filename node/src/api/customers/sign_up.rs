@@ -75,7 +75,9 @@ pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextReq
             Ok(reply) if reply.state == "done" => (),
             Ok(_) => {
                 return Err(ApiError::Unknown {
-                    message: "the job is still running; send the same request again".to_owned(),
+                    message: "the job that signs up these customers is still running; send the same request again \
+                        to get its result"
+                        .to_owned(),
                 });
             }
             Err(refusal) if part.len() == 1 => candidates[part[0]] = Err(refusal),

@@ -121,7 +121,8 @@ pub async fn change(
         return Ok(reply);
     }
     Err(ApiError::unavailable(format!(
-        "the contract of '{root}' kept changing while this request was being priced; try again"
+        "other requests kept changing the contract of '{root}' while this subscription change was being priced; try \
+         again"
     )))
 }
 
@@ -182,12 +183,12 @@ async fn prepare(
         let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
         if is_paid_first && !(is_at_once && day == today) {
             return Err(ApiError::invalid(
-                "`after_payment` can be used only if the subscription has `at_once` set and the change takes effect \
-                 today",
+                "`after_payment` can be used only if the subscription has `at_once` set (its fees are billed \
+                 immediately) and the change takes effect today",
             ));
         }
         let late = (is_over && is_at_once)
-            .then(|| format!("cycle {cycle} has ended, so this change is billed when that cycle closes"));
+            .then(|| format!("cycle {cycle} has ended, so this subscription change is billed when that cycle closes"));
         let reply = SubscriptionReply {
             verdict: "planned".to_owned(),
             effective: amendment.effective.map(|day| day.date().to_string()).unwrap_or_default(),

@@ -265,7 +265,9 @@ fn file_in(mark: &FileMark) -> Result<FileProgress, ApiError> {
         0 => *blake3::hash(b"").as_bytes(),
         32 => mark.digest.as_ref().try_into().map_err(|_| ApiError::invalid("a digest must be 32 bytes long"))?,
         other => {
-            return Err(ApiError::invalid(format!("a digest must be 32 bytes long, but this one has {other} bytes")));
+            return Err(ApiError::invalid(format!(
+                "the `digest` of a usage file must be 32 bytes long, but it has {other} bytes"
+            )));
         }
     };
     Ok(FileProgress { lines: mark.lines, digest })

@@ -242,7 +242,7 @@ fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result
     let (id, at, zone) = (&meter.id, text(within), calendar.zone().unwrap_or("UTC"));
     Err(ApiError::window_too_fine(format!(
         "meter {id} stores usage in {name} buckets (time zone {zone}), and the window boundary {at} falls inside a \
-         bucket; request wider windows, or use a meter with a finer `bucket`"
+         bucket; request time windows that start and end on bucket boundaries, or use a meter with a finer `bucket`"
     )))
 }
 

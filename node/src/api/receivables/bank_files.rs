@@ -42,7 +42,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     };
     if !(1..=20).contains(&name.len()) || !name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'-') {
         return Err(ApiError::invalid(
-            "a file name must have 1 to 20 letters, digits and hyphens; for example, use the date",
+            "a SEPA file name must have 1 to 20 letters, digits and hyphens; for example, use today's date",
         ));
     }
 
@@ -84,7 +84,9 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
         Some(BankFile { name, kind: word, payments: orders.len() as u32, sum, xml, again, more })
     };
     let file = workers::run(context.workers.as_ref(), write).await.ok().flatten();
-    file.ok_or_else(|| ApiError::unavailable("the file could not be generated; request it again with the same name"))
+    file.ok_or_else(|| {
+        ApiError::unavailable("the SEPA file could not be generated; request it again with the same name")
+    })
 }
 
 /// All payments of a file, with their accounts.
@@ -113,8 +115,8 @@ async fn register(
         let mut fields = known.creditor.iter().flatten().zip(&stated);
         if let Some((own, _)) = fields.find(|(own, stated)| !stated.is_empty() && own != stated) {
             let detail = format!(
-                "file {} was created with different creditor details ('{own}'); \
-                 omit the creditor details to get the same file again",
+                "file {} was created with different creditor details ('{own}'); omit the creditor details (your \
+                 company's name and bank details) to get the same file again",
                 request.name
             );
             return Err(Refusal::new(Reason::VersionConflict, detail).into());

@@ -151,7 +151,8 @@ impl Payments for PaymentsService {
         let reference = reference_in(&own.reference)?;
         let by_hand = if own.bank { Some(Route::Bank) } else { own.by_hand.then_some(Route::Hand) };
         if by_hand.is_none() && self.0.meta.state().commerce().is_held {
-            let why = "the cluster was restored from a backup and may be missing an earlier record of this cash refund";
+            let why =
+                "the cluster was restored from a backup and cannot tell whether this cash refund was already made";
             let detail = format!("{why}; try again after 'payments reconcile --resume'");
             return Err(ApiError::from(Refusal::new(Reason::InUse, detail)).into());
         }
@@ -256,7 +257,9 @@ fn reference_in(text: &str) -> Result<Reference, ApiError> {
 fn items_in(items: Vec<String>) -> Result<Vec<String>, ApiError> {
     match items.len() <= ITEMS_MAX && items.iter().all(|name| name.len() <= 2 * NAME_BYTES_MAX) {
         true => Ok(items),
-        false => Err(ApiError::invalid(format!("specify at most {ITEMS_MAX} items, each identified by its number"))),
+        false => Err(ApiError::invalid(format!(
+            "specify at most {ITEMS_MAX} ledger items, such as bills, and identify each item by its number"
+        ))),
     }
 }
 

@@ -162,8 +162,8 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid(
-                "this bank statement entry is money going out, so it cannot be matched to a customer; match it to a \
-                 payment, or mark it as `other`",
+                "this bank statement entry is money going out, so it cannot be matched to a customer; match the entry \
+                 to a payment, or mark the entry as `other`",
             ));
         }
         Some(0) => to_payer(entry, (payer_in(&customer, &payer)?, items)),
@@ -172,8 +172,8 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(2) => {
             let no_sum = || {
                 ApiError::invalid(format!(
-                    "the amount of the bank statement entry does not equal any one day's total of the payments in \
-                     file {file:.20}; list the file's payments to compare the amounts"
+                    "the amount of the bank statement entry does not equal the total of the payments for any single \
+                     day in SEPA file {file:.20}; list the file's payments to compare the amounts"
                 ))
             };
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
@@ -308,7 +308,7 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
         let found = context.client.all_payments(request).await.map_err(ApiError::of_client)?.pop();
         let found = found.filter(|own| own.route == Route::Bank.word() && own.currency == entry.currency.as_str());
         let next = "record each part with 'payments receive --bank'";
-        let other = || ApiError::invalid(format!("{id} is not a bank payment in {}; {next}", entry.currency));
+        let other = || ApiError::invalid(format!("payment {id} is not a bank payment in {}; {next}", entry.currency));
         payments.push(found.ok_or_else(other)?);
     }
 

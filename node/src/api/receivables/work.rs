@@ -216,15 +216,15 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
         .map(|detail| task("reconcile", "", detail))
         .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
             let detail = format!(
-                "a bank statement is missing before {}: no imported statement closes with that opening balance; \
-                 import the missing earlier statement",
+                "a bank statement is missing before {}: its opening balance does not match the closing balance of any \
+                 imported statement; import the missing earlier statement",
                 own.name()
             );
             task("statement", &own.account, detail)
         }))
         .chain(commerce.statements.iter().filter(|own| !own.is_recorded).take(1).map(|KnownSpan { span, .. }| {
             let detail = format!(
-                "the import of {} has not finished; if it was interrupted, import the statement again",
+                "the import of {} has not finished; if it was interrupted, import the bank statement again",
                 span.name()
             );
             task("statement", &span.account, detail)
@@ -285,18 +285,21 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         let next = match (&entry.placement, entry.stage) {
             (_, EntryStage::Importing) => {
                 let detail = format!(
-                    "a statement import has not finished; if it was interrupted, import the statement for {} again",
+                    "a statement import has not finished; if it was interrupted, import the bank statement for {} \
+                     again",
                     entry.day
                 );
                 tasks.push((Some("import".to_owned()), task("statement", &*entry.id, detail)));
                 continue;
             }
             (_, EntryStage::Undoing) => {
-                "a request to undo this entry's match was interrupted; run 'bank place --undo' again".to_owned()
+                "a request to undo the match of this bank statement entry was interrupted; run 'bank place --undo' \
+                 again"
+                    .to_owned()
             }
             (Some(own), _) => format!(
-                "the matching of this entry was interrupted; import the statement again, or use 'bank place' to match \
-                 the entry to {own}"
+                "the matching of this bank statement entry was interrupted; import the statement again, or use 'bank \
+                 place' to match the entry to {own}"
             ),
             (None, _) => "use 'bank place'".to_owned(),
         };

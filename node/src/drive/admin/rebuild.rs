@@ -38,7 +38,7 @@ pub async fn run(context: Arc<Context>, corrupt: CorruptReplica) {
                 // The node stops; its next start finds no state and goes on from there.
                 Err(Error::Stopped { .. }) => return,
                 Err(error) => {
-                    tracing::warn!(%shard, from = node, %error, "could not fetch the replica's state from this peer")
+                    tracing::warn!(%shard, from = node, %error, "could not fetch the replica's state from another node")
                 }
             }
         }

@@ -340,7 +340,8 @@ impl OpenReplicas {
             }
             Err(_) => {
                 return tracing::debug!(
-                    "postponed deleting the files of moved replicas: the shard map request timed out"
+                    "the request for the shard map timed out; the files of replicas that moved to other nodes will be \
+                     deleted later"
                 );
             }
         }
@@ -356,7 +357,8 @@ impl OpenReplicas {
     /// no peers stops its node with the reason.
     fn give_up_failed(&self, state: &MetaState) {
         if let Some(reason) = self.context.meta.group().status().failure {
-            let next = "restart the node to fetch the metadata from the other nodes, if there are any";
+            let next = "restart the node to fetch the cluster metadata from the other nodes, if the cluster has \
+                other nodes";
             self.context
                 .fatal_error
                 .raise(&format!("the cluster metadata cannot be read on this node: {reason}; {next}"));

@@ -101,7 +101,7 @@ impl Reconcile for CycleClock {
                     Error::NotLeader { .. } => {
                         tracing::debug!(
                             shard = %self.shard.id(), %error,
-                            "a billing cycle step is waiting for a leader"
+                            "work on a billing cycle is postponed until the shard has a leader"
                         )
                     }
                     _ => tracing::warn!(shard = %self.shard.id(), %error, "a billing cycle step failed; retrying"),

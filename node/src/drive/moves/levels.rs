@@ -47,8 +47,8 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
             tracing::warn!(
                 account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
                 detail = refusal.detail,
-                "an account moved to another customer, but its gauge value was rejected there, so the gauge is billed \
-                 only until the move"
+                "an account moved to another customer, but its gauge value could not be carried over; the gauge is \
+                 billed only up to the time of the move"
             );
         }
         settled.entry(own.slot).or_default().push(own.number);

@@ -103,7 +103,7 @@ impl Rebalancer {
         let voters = plan::meta_voters(state, &voting).into_iter().map(NodeId).collect();
         let members = state.nodes().map(|node| NodeId(node.id)).collect();
         if let Err(error) = self.drive(state, group, &status, &voters, &members).await {
-            tracing::info!(%error, "could not change the members of the metadata group; retrying");
+            tracing::info!(%error, "could not change which nodes belong to the metadata group; retrying");
         }
     }
 
@@ -147,7 +147,7 @@ impl Rebalancer {
             Ok(true) if row.is_stable() => self.balance(row, shard.group(), &status).await,
             Ok(_) => (),
             Err(error) => {
-                tracing::info!(shard = row.shard, %error, "could not change the members of a shard; retrying")
+                tracing::info!(shard = row.shard, %error, "could not add or remove a shard's replica; retrying")
             }
         }
     }

@@ -57,8 +57,8 @@ impl Compiler<'_> {
                 "subscription {} refers to billing group '{group}', which does not exist in hierarchy '{}'",
                 own.id, hierarchy.root
             );
-            let help = "add the group to `groups` in the hierarchy; until you do, the fee is charged to the payer's \
-                        own account";
+            let help = "add the group to `groups` in the hierarchy; while the group is missing, the subscription's \
+                        fee is charged to the payer's own account";
             let help = self.spelling.help(group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
             self.problems.warning(&path.key("group"), message, help);
         }

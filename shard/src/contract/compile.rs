@@ -76,8 +76,8 @@ fn compile(
     let mut compiler = Compiler { document, catalogue, hierarchy, known, spelling, work, problems };
     let contract = compiler.run();
     let what = format!("this contract of {} clauses", document.clauses.len());
-    let help =
-        "replace * patterns with exact names, shorten the pattern lists, or merge clauses that have the same effect";
+    let help = "in the clauses' scopes, replace * patterns with exact names or list fewer patterns; or merge clauses \
+                that have the same effect";
     work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (contract.filter(|_| good), compiler.problems.into_vec())
@@ -276,7 +276,8 @@ impl Compiler<'_> {
                     "clause {id} exceeds the limit of {YEARS_MAX} contract years: `until` is {until}, but must be \
                      {end} or earlier"
                 ),
-                "end the clause earlier; to continue its terms after that, add a clause in a later contract version",
+                "set an earlier `until`; to continue the same terms after that cycle, add a new clause in a later \
+                 contract version",
             );
         }
         Some(until.map_or(end, |until| until.min(end)))

@@ -166,7 +166,8 @@ impl Compiler<'_> {
             let message = format!(
                 "clause {id} would make overage cheaper than committed usage: `overage_factor` {factor} is below 1"
             );
-            let help = "use a value from 1 to 10; to discount usage above a threshold, use `mechanism: volume`";
+            let help = "set `overage_factor` to a value from 1 to 10; to discount usage above a threshold, use a \
+                        clause with `mechanism: volume`";
             self.problems.error(&factor_place, message, help);
         }
         if factor == Rate::ONE && !own.true_up {
@@ -174,7 +175,12 @@ impl Compiler<'_> {
                 "clause {id} has no effect, because it charges nothing extra for usage above the commitment and \
                  nothing for unused commitment"
             );
-            self.problems.error(path, message, "set `overage_factor` above 1, set `true_up: true`, or both");
+            self.problems.error(
+                path,
+                message,
+                "set `overage_factor` above 1 to charge extra for usage above the commitment, or set `true_up: true` \
+                 to charge for unused commitment",
+            );
         }
 
         let yearly = self.yearly(id, own.period, own.starts, of, effective, path);
@@ -218,7 +224,8 @@ impl Compiler<'_> {
             }
             None if is_by_unit => {
                 let message = format!(
-                    "clause {id} charges for unused committed units (`true_up: true`), but has no rate for those units"
+                    "clause {id} charges for unused committed units (`true_up: true`), but has no rate for those \
+                     units (`true_up_rate`)"
                 );
                 self.problems.error(&rate_place, message, "set `true_up_rate` to the price of each unused unit");
                 Rate::ZERO
@@ -234,11 +241,12 @@ impl Compiler<'_> {
             self.problems.error(
                 &rate_place,
                 message,
-                "lower `quantity` or `true_up_rate`; larger amounts cannot be computed exactly",
+                "lower `quantity` or `true_up_rate`, so that the largest possible true-up is within the limit",
             );
         }
         if own.payer.is_some() && !own.true_up {
-            let help = "add `true_up: true`, or remove `payer`; overage is charged on each payer's own bill";
+            let help = "add `true_up: true` to bill unused commitment to this payer, or remove `payer`; usage above \
+                        the commitment is always billed to the payer that used it";
             self.problems.error(
                 &path.key("payer"),
                 format!(
@@ -263,8 +271,8 @@ impl Compiler<'_> {
         }
         let share = if share == Rate::ONE { Rate::ZERO } else { share };
         if own.payer.is_some() && !own.purchase {
-            let help = "add `purchase: true` to bill the prepaid amount to this payer, or remove `payer`; all payers \
-                        share the prepaid balance either way";
+            let help = "add `purchase: true` to bill the prepaid amount to this payer, or remove `payer`; `payer` \
+                        does not limit who can use the prepaid balance";
             self.problems.error(
                 &path.key("payer"),
                 "the prepayment sets `payer`, which applies only with `purchase: true`",
@@ -322,7 +330,7 @@ impl Compiler<'_> {
         let service = self.service(id, own.service.as_deref(), path);
         let prorating = self.prorating(id, own.prorate, (own.from, own.to), span, path);
         if own.prorate != Prorate::None && own.minimum.is_none() {
-            let message = format!("clause {id} sets `prorate`, but has no minimum to prorate");
+            let message = format!("clause {id} sets `prorate`, but has no minimum fee (`minimum`) to prorate");
             self.problems.error(&path.key("prorate"), message, "set `minimum`, or remove `prorate`");
         }
 
@@ -342,7 +350,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("quantity"),
                 message,
-                "lower `quantity` or `amount`; larger fees cannot be computed exactly",
+                "lower the fee's `quantity` or `amount`, so that the total fee is within the limit",
             );
         }
         let service = self.service(&own.id, own.service.as_deref(), path);

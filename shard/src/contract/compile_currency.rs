@@ -35,7 +35,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("to"),
                 message,
-                "remove the clause; bills use the catalogue's currency by default",
+                "remove the currency clause; bills use the catalogue's currency by default",
             );
         }
 
@@ -95,7 +95,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("decimals"),
                 message,
-                "use a value in that range, or remove `decimals` to round to the currency's minor unit",
+                "set `decimals` to a value from -6 to 12, or remove `decimals` to round to the currency's minor unit, \
+                 such as cents",
             );
         }
 
@@ -135,7 +136,7 @@ impl Compiler<'_> {
                         "clauses {} and {} both set the billing currency of {whom} for the same cycle",
                         rival.id, clause.id
                     ),
-                    "remove one clause, or end one before the other starts",
+                    "remove one of the two currency clauses, or set `until` so that one ends before the other starts",
                 );
             }
         }

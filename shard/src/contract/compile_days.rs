@@ -25,10 +25,12 @@ impl Compiler<'_> {
 
         let help = match &clause.mechanism {
             Mechanism::Minimum(_) | Mechanism::Maximum(_) => {
-                "use a cycle such as 2026-09; to cover part of a cycle, set `prorate` with `from` or `to`"
+                "set `effective` and `until` to billing cycles, such as 2026-09; to start or end the clause \
+                 mid-cycle, set `prorate` and put the day in `from` or `to`"
             }
             Mechanism::Fee(_) => {
-                "use a cycle such as 2026-09; to charge for part of a cycle, subscribe to a catalogue fee"
+                "set `effective` and `until` to billing cycles, such as 2026-09; to charge a fee for part of a cycle, \
+                 replace the clause with a subscription to a catalogue fee"
             }
             Mechanism::UsageCommitment(_)
             | Mechanism::Commitment(_)
@@ -74,8 +76,9 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 message,
-                "use a meter with `aggregation: sum` and `bucket: day`, remove this meter's usage from `scope`, or \
-                 replace the day with a cycle such as 2026-09",
+                "start and end the clause on whole cycles, such as 2026-09, or remove this meter's usage from \
+                 `scope`; only a meter with daily totals, such as `aggregation: sum` with `bucket: day`, supports a \
+                 mid-cycle date",
             );
         }
     }

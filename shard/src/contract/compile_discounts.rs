@@ -173,7 +173,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("target"),
                 format!("the `source` and `target` of waiver clause {id} can match the same usage"),
-                "narrow `source` or `target` so that they do not overlap",
+                "narrow the clause's `source` or `target` so that no usage matches both",
             );
         }
         let mut positive = |text: &str, field: &'static str| {
@@ -270,8 +270,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!("clause {id} has `period: hour`, but meter {} does not store hourly sums", meter.id),
-                "use a meter with `aggregation: sum` and `bucket: hour`, remove this meter's usage from the clause, or \
-                 remove `period`",
+                "remove `period: hour` from the clause, or limit `source` and `target` to meters that store hourly \
+                 sums (`aggregation: sum` with `bucket: hour`)",
             );
         }
     }
@@ -286,7 +286,7 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!("clause {id} would add up quantities in different units: {}", listed.join(", ")),
-                "narrow the scope to SKUs that have the same unit",
+                "narrow the scope to SKUs that have the same unit of measure",
             );
         }
     }
@@ -299,8 +299,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "clause {id} sets too high a rate for SKU {}: at {private} per unit, the maximum usage of meter {} \
-                     would exceed the largest amount that a bill can hold",
+                    "clause {id} sets too high a rate for SKU {}: at a price of {private} per unit, the charge for \
+                     the maximum usage of meter {} would exceed the largest amount that a bill can hold",
                     sku.id, meter.id
                 ),
                 "lower the rate, or remove `may_raise`",

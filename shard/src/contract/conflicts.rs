@@ -36,7 +36,8 @@ impl Compiler<'_> {
                     "waiver clauses {names} have a circular dependency: each clause discounts usage (`target`) that \
                      earns the discount of another clause (`source`)"
                 ),
-                "remove one of the clauses, or narrow its `source` or `target`",
+                "remove one of the waiver clauses, or narrow its `source` or `target` to break the circular \
+                 dependency",
             );
         }
 
@@ -62,7 +63,8 @@ impl Compiler<'_> {
                     "clauses {names} have spend triggers that depend on each other; the first discount lowers the \
                      spend, so a later clause may not reach its `trigger` threshold"
                 ),
-                "use `quantity` in the triggers, or check that the clauses apply in the intended order",
+                "base each `trigger` on `quantity` instead of `spend`, because discounts do not lower quantities; or \
+                 check that the clauses apply in the intended order",
             );
         }
     }

@@ -79,19 +79,19 @@ pub struct ContractDocument {
     pub bill_to: Vec<BillToDocument>,
 }
 
-/// Settings for the pro forma bill of one billing group. The bill shows what the group would pay as a separate
-/// customer, and is never issued. Price tiers and free units are based only on the group's usage. Charges are list
-/// prices adjusted by `rules`. The contract's clauses, subscriptions, credits and taxes do not apply, and the pro forma
-/// bill does not affect the real bills. An account that is in the group at the end of a cycle counts as a member for
-/// the whole cycle.
+/// Settings for the pro forma bill of one billing group. A pro forma bill shows what the group would pay as a separate
+/// customer. It is for information only and is never issued. Price tiers and free units are based only on the group's
+/// usage. Charges are list prices adjusted by `rules`. The contract's clauses, subscriptions, credits and taxes do not
+/// apply, and the pro forma bill does not affect the real bills. If an account is in the group at the end of a cycle,
+/// its usage for the whole cycle is included.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProFormaDocument {
     /// Name of the billing group. The group must be defined in the hierarchy.
     pub group: GroupName,
-    /// The account that appears as the payer on the pro forma bill. By default, the group's `lines` are also charged to
-    /// this account.
+    /// The account that appears as the payer on the pro forma bill. By default, the extra fees and credits in `lines`
+    /// are also charged to this account.
     pub account: AccountId,
     /// Markups and discounts on list prices. If several rules match a bill line, only the rule with the most specific
     /// `scope` applies. The contract is rejected if two equally specific rules can match the same line.
@@ -152,8 +152,8 @@ pub struct SubscriptionDocument {
     /// payer's own account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
-    /// Name of the plan to subscribe to. If the subscriber is the customer, a payer or a billing group, the plan covers
-    /// the usage of all of its accounts.
+    /// Name of the plan to subscribe to. When a customer, a payer or a billing group subscribes, the plan covers the
+    /// usage of every account that belongs to that subscriber.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
     /// Id of the catalogue fee to subscribe to.
@@ -240,11 +240,13 @@ pub enum SubscriptionStatus {
 pub enum Settle {
     /// Prorates the change. The old plan and the new plan are each charged for their own days.
     Time,
-    /// Applies the new plan to the whole period, and charges the difference between the two plans. Both plans must have
-    /// the same billing period and the same `anchor`, which sets the day on which periods start.
+    /// Applies the new plan to the whole current billing period, and charges the price difference between the old plan
+    /// and the new plan. Both plans must have the same billing period and the same `anchor`, which sets the day on
+    /// which periods start.
     Difference,
-    /// Starts a new, fully charged period on the day of the change. The unused days of the old plan are not credited.
-    /// The new plan must have `anchor: start`.
+    /// Starts a new billing period on the day of the plan change, and charges it in full. The unused days of the old
+    /// plan are not credited. The new plan must have `anchor: start`, which counts billing periods from the start day
+    /// instead of by the calendar.
     Full,
     /// Defers the change to the start of the next period.
     Next,
@@ -269,16 +271,17 @@ pub enum CreditKey {
 /// A clause is one term of the contract, and `mechanism` selects its type. A bill is computed in a series of steps
 /// (stages), and each type of clause applies in its own stage. Each clause works on the net amount, which is the amount
 /// left after earlier clauses. Within a stage, percentages always apply before fixed amounts, and maximums before
-/// minimums. Credits follow `credit_order`, and other clauses apply in file order.
+/// minimums. Credits apply in the order that `credit_order` sets. Other clauses apply in the order in which the
+/// contract lists them.
 ///
 /// Amounts are decimals in the catalogue's currency, from 0 to 10^15 with at most 12 decimal places. Percentages range
 /// from 0 to 100 with at most 16 decimal places, so `"12"` means 12 percent. Fields with a different range say so in
 /// their descriptions.
 ///
-/// A clause can start or end in the middle of a cycle if the meters in its scope can split usage by day. However, the
-/// mechanisms `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept only
-/// whole cycles. So does any clause with `period: contract_year`. A prepayment with `purchase: true` must start at the
-/// beginning of a cycle.
+/// A clause can start or end in the middle of a cycle if the meters in its scope keep daily totals of usage. However,
+/// the mechanisms `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept
+/// only whole cycles. A clause with `period: contract_year` also accepts only whole cycles. A prepayment with
+/// `purchase: true` must start at the beginning of a cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "mechanism", rename_all = "snake_case")]

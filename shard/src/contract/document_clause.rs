@@ -55,14 +55,14 @@ clause!(
         /// Which tier contains a quantity that is exactly on a tier boundary. Default: `upper`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         bound: Option<TierBound>,
-        /// Whether the tiers count each payer's usage separately or all usage together. Default: `payer`.
+        /// Whether the price tiers count usage for each `payer` (default) or for the whole `customer`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         per: Option<Per>,
         /// The period over which usage accumulates in the tiers. Default: `cycle`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         period: Option<LadderPeriod>,
-        /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
-        /// cycle. In a new contract version, keep the earlier start so that the current year does not restart.
+        /// First cycle of the first contract year. Requires `period: contract_year`. Default: the clause's first cycle.
+        /// In a new contract version, repeat the previous version's start, or the contract year restarts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// If true, the private rate also applies where it is higher than the list price.
@@ -102,36 +102,36 @@ clause!(
 );
 
 clause!(
-    /// A bundled discount: usage of one product (`source`) earns discounted units of another (`target`). The ratio is
-    /// `source_units` to `target_units`. The number of earned units (the entitlement) can be fractional, and is rounded
-    /// half up to 12 decimals. The clause applies in stage `usage_waiver`.
+    /// A bundled discount: usage of one product (`source`) earns discounted units of another (`target`). With
+    /// `source_units: 10` and `target_units: 1`, 25 source units earn a discount on 2.5 target units. The number of
+    /// earned units (the entitlement) is rounded half up to 12 decimals. The clause applies in stage `usage_waiver`.
     ///
-    /// Each account, in order of id, first applies the units that it earned to its own usage. The most expensive usage
-    /// is discounted first, then the earliest time bucket, then the largest quantity. Leftover units go to other
-    /// accounts in the same order, except that account id ranks directly after price. Any ties are broken by account
+    /// Accounts are processed in order of id. Each account first applies its earned units to its own `target` usage,
+    /// sorted by highest price, then earliest time, then largest quantity. Leftover units then discount the usage of
+    /// other accounts, sorted by highest price, then account id, then time and quantity. Any ties are broken by account
     /// id, SKU, dimensions and tier. No unit is discounted twice.
     WaiverDocument {
-        /// The qualifying usage: each unit of it earns discounted units of the `target` usage. Units that were free
-        /// qualify too. All SKUs that this field selects must have the same unit.
+        /// The usage that earns the discount, such as compute hours that earn free storage (the `target`). Free usage
+        /// also earns the discount. All SKUs in `source` must have the same unit of measure.
         source: ScopeDocument,
-        /// The usage to discount. Units that are already free are skipped. All SKUs in this scope must have the same
-        /// unit.
+        /// The usage to discount, except units that are already free. Its SKUs must all have the same unit of measure.
         target: ScopeDocument,
-        /// Number of source units that earn `target_units`. Must be above 0 and at most 10^16.
+        /// Every `source_units` of `source` usage earn a discount on `target_units` of `target` usage. The value must
+        /// be above 0 and at most 10^16.
         #[serde(default = "one")]
         source_units: String,
-        /// Number of target units discounted for every `source_units`. Must be above 0 and at most 10^16.
+        /// Units of `target` usage to discount for every `source_units` of `source` usage. Above 0 and at most 10^16.
         #[serde(default = "one")]
         target_units: String,
         /// Percentage taken off the target's unit price after private rates, from 0 to 100.
         #[serde(default = "hundred")]
         percent: String,
-        /// Which accounts can use the discounted units that another account earned but did not use. With `payer`, only
-        /// accounts of the same payer can use them. With `customer`, all of the customer's accounts can.
+        /// An account can earn more discounted units than it uses. With `payer`, the leftover units go to other
+        /// accounts of the same payer. With `customer`, they go to any of the customer's accounts.
         #[serde(default)]
         per: Per,
-        /// When unused discounted units expire: at the end of the `cycle` (default) or `hour` in which they were
-        /// earned. With `hour`, the source and target meters must have hourly or five-minute buckets.
+        /// Discounted units earned by `source` usage must be used in the same `cycle` (default) or the same `hour`.
+        /// With `hour`, the meters of `source` and `target` must record usage per hour or per five minutes (`bucket`).
         #[serde(default, skip_serializing_if = "is_default")]
         period: WaiverPeriod,
     }
@@ -149,25 +149,25 @@ clause!(
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
         /// Whether the discount band is chosen by the net amount (`spend`) or by the units used (`quantity`). With
-        /// `quantity`, all SKUs in the scope must have the same unit. With `quantity` and `model: graduated`, a band
-        /// that holds a third of the units discounts a third of the net amount.
+        /// `quantity`, all SKUs in `scope` must have the same unit. With `model: graduated` as well, if 100 of 300
+        /// units fall in a band, that band's percentage applies to a third of the net amount.
         #[serde(default)]
         measure: Measure,
         /// How the bands apply to the total spend or quantity.
         #[serde(default = "volume")]
         model: TierModel,
-        /// Which band contains a total that is exactly on a band boundary. With `lower`, the total reaches the higher
-        /// band. With `upper`, it stays in the band that ends there.
+        /// Which discount band applies when spend or quantity is exactly on a boundary. If a band has `up_to: 1000`, a
+        /// total of 1,000 is in that band with `upper`, and in the next band with `lower`.
         #[serde(default = "lower")]
         bound: TierBound,
-        /// Whether each payer's spend or quantity is measured separately, or all payers count together.
+        /// Whether the discount band is chosen from each payer's own total, or from the total of all payers.
         #[serde(default)]
         per: Per,
         /// The period over which spend or quantity accumulates. Default: `cycle`.
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
-        /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
-        /// cycle. In a new contract version, keep the earlier start so that the current year does not restart.
+        /// First cycle of the first contract year. Requires `period: contract_year`. Default: the clause's first cycle.
+        /// In a new contract version, repeat the previous version's start, or the contract year restarts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// The discount bands in ascending order, starting at zero. The last band has no `up_to`.
@@ -176,8 +176,8 @@ clause!(
 );
 
 clause!(
-    /// A discount of a fixed amount, divided among the lines in scope in proportion to their net amounts. It never
-    /// exceeds their total, and applies after the percentage discounts of its stage.
+    /// A discount of a fixed amount. It is divided among the charges in `scope` in proportion to their net amounts, and
+    /// never exceeds the total of those charges. Percentage discounts in the same stage are applied first.
     FixedDiscountDocument {
         /// The type of discount, which determines its stage.
         #[serde(default = "cross_service")]
@@ -193,7 +193,7 @@ clause!(
         /// If true, `amount` is granted once, and the unused part carries over until the clause ends. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         lasting: bool,
-        /// With `customer`, all payers share one `amount`. With `payer`, each payer gets the full `amount`.
+        /// With `customer`, all payers share one discount of `amount`. With `payer`, each payer gets the full discount.
         #[serde(default = "per_customer")]
         per: Per,
     }
@@ -256,7 +256,7 @@ clause!(
         /// Taxes apply to that bill, but discounts, credits and prepayments do not. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         purchase: bool,
-        /// The payer that is billed for the purchase. Only with `purchase`. Default: the payer of the root account.
+        /// The payer billed for the prepaid `amount`. Requires `purchase: true`. Default: the root account's payer.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The service that the purchase appears under on the bill. Default: the clause's `id`.
@@ -266,8 +266,9 @@ clause!(
 );
 
 clause!(
-    /// A fee that is a percentage of spend, such as a support plan. It applies in stage `fees`. Each payer or account
-    /// with spend gets its own fee line. Charges added by other clauses are not spend. Set either `percent` or `tiers`.
+    /// A fee that is a percentage of spend, such as a support plan. It applies in stage `fees`. Set either `percent` or
+    /// `tiers`. The bill has a fee line for each payer or account (see `per`) that has spend. Charges that other
+    /// clauses add, such as other fees, do not count as spend.
     PercentFeeDocument {
         /// Whether spend is measured after earlier stages (`net`) or at list prices (`list`).
         #[serde(default)]
@@ -291,13 +292,13 @@ clause!(
         /// line charges the difference.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         minimum: Option<String>,
-        /// How `minimum` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
+        /// How the minimum fee is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// First day or timestamp at which `minimum` applies. Only with `prorate`. Default: the clause's start.
+        /// Day or timestamp at which the minimum fee starts. Requires `prorate`. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which `minimum` ends (exclusive). Only with `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the minimum fee ends (exclusive). Requires `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the fee is computed for each payer or for each account.
@@ -334,7 +335,7 @@ clause!(
 
 clause!(
     /// An agreed surcharge or rebate, applied in stage `fees` after the other fees. Set either a flat `amount` or a
-    /// `percent`. A `percent` is not applied to charges that other clauses add.
+    /// `percent`. The percentage ignores charges that other clauses add, such as fees.
     CustomLineDocument {
         /// Flat amount for each cycle, from -10^15 to 10^15. A negative amount is a rebate.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -348,15 +349,15 @@ clause!(
         /// Lines to remove from `scope`. Only with `percent`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// If true, the percentage appears as a separate line for each charge, on that charge's account. If false, it
-        /// appears as one line for each payer. Default: false.
+        /// If true, a `percent` surcharge or rebate gets one bill line for each charge that it applies to, on that
+        /// charge's account. If false, it gets one bill line for each payer. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         itemised: bool,
-        /// The account that is charged, unless `itemised` is true. By default, a `percent` is charged to each payer,
-        /// and a flat `amount` is charged to the payer of the root account.
+        /// The account that gets the surcharge or rebate. Ignored with `itemised: true`. By default, each payer gets
+        /// its own line for a `percent`, and the root account's payer gets the line for a flat `amount`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
-        /// The service that the line appears under, unless it is itemised. Default: the clause's `id`.
+        /// The service name on the bill line. Ignored with `itemised: true`. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
     }
@@ -364,7 +365,7 @@ clause!(
 
 clause!(
     /// A minimum spend for each billing cycle, applied in stage `limits`. If the net charges in `scope` total less than
-    /// `amount`, a true-up line charges the difference. Charges paid by a credit with `stage: before` still count.
+    /// `amount`, a true-up line charges the difference. Charges that a `stage: before` credit paid count as spend.
     MinimumDocument {
         /// The bill lines that count towards the minimum. Default: all lines.
         #[serde(default)]
@@ -374,27 +375,29 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The minimum spend for one billing cycle.
         amount: String,
-        /// How `amount` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
+        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// First day or timestamp at which the minimum applies. Only with `prorate`. Default: the clause's start.
+        /// Day or timestamp at which the minimum spend starts to apply. Requires `prorate`. Default: the clause's
+        /// start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which the minimum ends (exclusive). Only with `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the minimum spend ends (exclusive). Requires `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the minimum applies to each payer that has charges in `scope`, or to all payers together.
         #[serde(default)]
         per: Per,
-        /// With `per: payer`, this is the only payer that owes the minimum, even if it has no usage. With
-        /// `per: customer`, this payer is billed for any shortfall (default: the payer of the root account).
+        /// The payer that is billed if spend is below the minimum. With `per: payer`, the minimum then applies only to
+        /// this payer, even without usage. With `per: customer`, the default is the root account's payer.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The service that the true-up appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
-        /// If true, a shortfall that was charged is credited back in later cycles, against spend above the minimum. If
-        /// `amount` is 0, this carries a negative total forward instead of paying it out. Default: false.
+        /// If true, a true-up is credited back in later cycles whose spend exceeds the minimum. For example, with a
+        /// minimum of 100, spend of 70 and then 150 is billed as 100 and then 120. With `amount: 0`, a negative total
+        /// is deducted from later bills instead of being paid out. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         carry_over: bool,
     }
@@ -412,13 +415,13 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The maximum spend for one billing cycle.
         amount: String,
-        /// How `amount` is prorated when `from` or `to` falls in the middle of a cycle. Default: `none`.
+        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// First day or timestamp at which the cap applies. Only with `prorate`. Default: the clause's start.
+        /// Day or timestamp at which the spend cap starts to apply. Requires `prorate`. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which the cap ends (exclusive). Only with `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the spend cap ends (exclusive). Requires `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the cap applies to each payer separately, or to all payers together.
@@ -454,8 +457,8 @@ clause!(
         payer: Option<AccountId>,
         /// 1 to 1,000 exchange rates, oldest first. Each cycle uses the rate that is in force when the cycle ends.
         rates: Vec<ExchangeRateDocument>,
-        /// Number of decimal places to round the converted total to, from -6 to 12. Rounding uses the catalogue's
-        /// rounding mode. Default: the usual number for the billing currency, such as 2 for `EUR`.
+        /// Decimal places of the converted total, from -6 to 12, where -2 rounds to hundreds. Rounding uses the
+        /// catalogue's rounding mode. Default: the usual number for the billing currency, such as 2 for `EUR`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         decimals: Option<i32>,
     }
@@ -468,8 +471,7 @@ clause!(
 pub struct ExchangeRateDocument {
     /// First day on which the rate applies, such as `2026-09-30`.
     pub effective: Timestamp,
-    /// Units of the `to` currency for one unit of the `from` currency. Above 0 and at most 10^7, with up to 18
-    /// decimals.
+    /// Value of one unit of the `from` currency in the `to` currency. Above 0, at most 10^7, with up to 18 decimals.
     pub rate: String,
 }
 

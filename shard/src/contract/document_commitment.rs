@@ -13,10 +13,11 @@ clause!(
     /// counted from `starts`. The discount applies in stage `cross_service_percent`. Any shortfall is charged in stage
     /// `shortfall`.
     ///
-    /// The charges in `scope` count towards the commitment at their amount after the discounts of stage
-    /// `cross_service_percent`. By default, a charge still counts in full if a credit with `stage: before` paid for it.
-    /// Marketplace charges are measured in the same way, but count only up to `marketplace_share`. Spend above one
-    /// year's commitment does not carry over to the next year.
+    /// The charges in `scope` count towards the commitment. They are measured after all discounts up to and including
+    /// stage `cross_service_percent`. By default, a charge still counts in full if a credit with `stage: before` paid
+    /// for it. Charges that the `marketplace` field selects are measured in the same way, but can satisfy only a
+    /// fraction of the commitment (`marketplace_share`). Spend above one year's commitment does not carry over to the
+    /// next year.
     ///
     /// If the counted spend is below the commitment, the difference is the shortfall. The shortfall is charged as one
     /// line in the last cycle of the contract year, or in the clause's last cycle if the clause ends earlier. A billed
@@ -32,18 +33,19 @@ clause!(
         /// The bill lines that are discounted and count towards the commitment. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// Lines to remove from `scope`. They are not discounted and do not count towards the commitment.
+        /// Bill lines to leave out of `scope`. These lines are not discounted and do not count towards the commitment.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// First billing cycle of the first contract year. Default: the clause's first cycle. To keep the current
-        /// contract year running in a new contract version, set `starts` to the start that the earlier version used.
+        /// First billing cycle of the first contract year. Default: the clause's first cycle. In a new contract
+        /// version, set `starts` to the cycle that the previous version used. Otherwise, the contract year restarts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// Committed spend for each contract year, in order. List 1 to 20 amounts. Nothing is committed after the last
         /// listed year.
         years: Vec<String>,
-        /// Selects the bill lines that are marketplace spend. These lines get no commitment discount, and count towards
-        /// the commitment only up to `marketplace_share`. Default: no lines.
+        /// Selects the bill lines that are marketplace spend, such as third-party products that you resell. These lines
+        /// get no commitment discount. They can satisfy only a fraction of each year's commitment, which
+        /// `marketplace_share` sets. Default: no lines.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marketplace: Option<ScopeDocument>,
         /// Largest fraction of a year's commitment that marketplace spend can satisfy, from 0 to 1. The default of
@@ -57,8 +59,9 @@ clause!(
         /// The payer that is billed for a shortfall. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// If true, the commitment is prorated when `until` ends a contract year early. The year's amount is multiplied
-        /// by the number of elapsed cycles and divided by 12. Default: false, so the full amount is committed.
+        /// If true, the commitment is prorated when `until` ends a contract year early. For example, if the clause ends
+        /// after 9 of the year's 12 cycles, 9/12 of that year's amount is committed. Default: false, so the full amount
+        /// is committed.
         #[serde(default, skip_serializing_if = "is_default")]
         prorate: bool,
         /// If true, the shortfall is issued as a separate bill after the last cycle of the contract year is closed.
@@ -74,13 +77,13 @@ clause!(
     ///
     /// Usage up to the commitment costs its normal price. Usage above the commitment (overage) costs that price
     /// multiplied by `overage_factor`. The surcharge appears on a separate line. Usage charges count towards the
-    /// commitment after any negotiated (private) rates are applied. They include per-record fees, and any adjustment
-    /// for a price's `minimum` or `maximum`. Subscription fees do not count.
+    /// commitment after any negotiated (private) rates are applied. Fees per usage record also count, as does any
+    /// adjustment for a price's `minimum` or `maximum`. Subscription fees do not count.
     ///
-    /// The scope can cover several pools, which are groups of usage that move through price tiers separately. A
-    /// committed `amount` is then divided among the pools in proportion to their charges, and a committed `quantity` in
-    /// proportion to their billable units. In each pool, the first units count as committed usage and the rest as
-    /// overage.
+    /// The scope can cover several pools, which are groups of usage that move through price tiers separately. The
+    /// commitment is then divided among the pools. An `amount` is divided in proportion to each pool's charges, and a
+    /// `quantity` in proportion to each pool's billable units. In each pool, the first units count as committed usage
+    /// and the rest as overage.
     UsageCommitmentDocument {
         /// The bill lines that count towards the commitment. Default: all lines.
         #[serde(default)]
@@ -103,8 +106,8 @@ clause!(
         /// shortfall. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         true_up: bool,
-        /// Price of each unused committed unit, from 0 to 10^9. Required if both `quantity` and `true_up` are set, and
-        /// not allowed otherwise.
+        /// The price charged for each unit that the customer committed to but did not use, from 0 to 10^9. Required if
+        /// both `quantity` and `true_up` are set, and not allowed otherwise.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         true_up_rate: Option<String>,
         /// The payer that is billed for the true-up. Allowed only with `true_up`. Default: the payer of the root
@@ -115,8 +118,8 @@ clause!(
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
         /// First billing cycle of the first contract year. Allowed only with `period: contract_year`. Default: the
-        /// clause's first cycle. To keep the current contract year running in a new contract version, set `starts` to
-        /// the start that the earlier version used.
+        /// clause's first cycle. In a new contract version, set `starts` to the cycle that the previous version used.
+        /// Otherwise, the contract year restarts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
     }

@@ -16,9 +16,9 @@ use crate::pricing::selector::PatternTexts;
 /// region or attributes.
 ///
 /// When several clauses of an `exclusive_group` or several pro forma rules match a line, only the most specific scope
-/// applies. Four tests decide, in order. First, a scope that sets `sku` wins. Second, the scope that sets more of
-/// `usage_type`, `operation`, `region` and the attributes wins. Third, a scope that sets `service` wins. Last, the
-/// scope that sets more of `account`, `group` and `payer` wins.
+/// applies. A scope that sets `sku` is more specific than a scope that does not. If that is a tie, the scope that sets
+/// more of `usage_type`, `operation`, `region` and the attributes wins. If that is also a tie, a scope that sets
+/// `service` wins. The last tie-breaker is how many of `account`, `group` and `payer` each scope sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -86,12 +86,12 @@ pub enum PercentBase {
 pub struct TriggerDocument {
     /// The bill lines that count towards the threshold.
     pub scope: ScopeDocument,
-    /// Spend threshold. It is compared with the net amount of the lines in `scope`, after earlier clauses have been
-    /// applied.
+    /// The spend that unlocks the discount. It is compared with the total of the bill lines in the trigger's `scope`,
+    /// after earlier clauses have been applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spend: Option<String>,
-    /// Quantity threshold. It is compared with the total quantity of the lines in `scope`, which must all have the same
-    /// unit.
+    /// The quantity of usage that unlocks the discount. It is compared with the total quantity of the bill lines in the
+    /// trigger's `scope`. Those lines must all have the same unit of measure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
     /// With `lower` (default), the discount applies at or above the threshold. With `upper`, it applies only above the
@@ -122,9 +122,9 @@ pub enum LadderPeriod {
     /// The total restarts at zero in each billing cycle.
     #[default]
     Cycle,
-    /// The total accumulates over a contract year of twelve billing cycles, for at most 20 years. Each bill continues
-    /// from the total of the previous bill. With `model: volume`, a cycle's tier is determined by the year-to-date
-    /// total, including that cycle. Earlier cycles are not repriced.
+    /// Usage or spend accumulates over each contract year of twelve billing cycles. Each bill adds to the year-to-date
+    /// total of the previous bill. With `model: volume`, a cycle is priced at the tier that the year-to-date total
+    /// reaches, including that cycle. Earlier cycles are not repriced. The clause can run for at most 20 years.
     ContractYear,
 }
 
@@ -132,19 +132,19 @@ pub enum LadderPeriod {
 /// `scope`, so those lines must have the same unit.
 ///
 /// The scope can cover several pools, which are groups of usage that move through the list-price tiers separately. The
-/// units of each private tier are then divided among the pools, starting with the lowest tier. Each pool's share is
-/// proportional to the units that it has left after the lower private tiers. Pools are ordered by their first bill line
-/// (payer, item, tier), and each pool's units keep their order.
+/// private tiers are then filled from the lowest tier up. Each pool contributes to a tier in proportion to its units
+/// that are not yet in a tier. For example, pools of 300 and 100 units fill a first tier of 100 units with 75 and 25
+/// units. Pools are ordered by their first bill line (payer, item, tier), and each pool's units keep their order.
 ///
-/// Each unit is then charged at the lower of its private rate and its list rate. To compare the rates, the units are
-/// split into ranges wherever a list tier or a private tier ends. Each range is divided among its bill lines by the
-/// largest remainder method.
+/// Each unit is then charged at the lower of its private rate and its list rate. For this comparison, the units are
+/// split into ranges at every list tier boundary and every private tier boundary. If a range covers several bill lines,
+/// it is divided among them, and rounding differences go to the lines with the largest remainders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PrivateTierDocument {
-    /// Upper bound of the tier, as a total quantity in the SKUs' unit. Required on every tier except the last, which
-    /// must omit it.
+    /// The total quantity at which the tier ends, in the unit of measure of the clause's SKUs, such as GB. Required on
+    /// every tier except the last, which must omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_to: Option<String>,
     /// Price per unit in this tier, from 0 to 10^9.

@@ -120,7 +120,7 @@ impl<'c> Hints<'c> {
                 self.problems.hint(
                     &path.key("allowances").index(index),
                     message,
-                    "for a one-time pack of units, set `period: once` on the allowance",
+                    "to grant the free units only once, set `period: once` on the allowance",
                 );
             }
             let mut skus = own.skus.iter().map(|sku| self.catalogue.sku(*plan.skus.get(sku).unwrap_or(sku)));
@@ -156,7 +156,11 @@ impl<'c> Hints<'c> {
                     "clause {id} has no effect, because everything in its scope already costs {}",
                     self.nothing()
                 );
-                self.problems.hint(&path.key("scope"), message, "change the scope to SKUs that are not free");
+                self.problems.hint(
+                    &path.key("scope"),
+                    message,
+                    "change the clause's `scope` to select SKUs that are not free",
+                );
             }
             Mechanism::Percent(own) => self.share(&format!("clause {id}"), own.share, &path.key("percent")),
             Mechanism::PrivateRate(own) if is_listed && !own.may_raise => {
@@ -195,7 +199,11 @@ impl<'c> Hints<'c> {
             let (tax, percent) = (EXAMPLE.share(rate.share).unwrap_or_default(), rate.share.percent());
             let (tax, bill) = (tax.in_currency(self.currency), self.example());
             let message = format!("tax {} is only {percent} percent, which adds {tax} to a bill of {bill}", rate.text);
-            self.problems.hint(path, message, "the value is a percentage, so write 10 for 10 percent, not 0.1");
+            self.problems.hint(
+                path,
+                message,
+                "`percent` is a percentage, not a fraction: write 10 for 10 percent, not 0.1",
+            );
         }
     }
 
@@ -208,7 +216,11 @@ impl<'c> Hints<'c> {
                 share.percent(),
                 self.example()
             );
-            self.problems.hint(path, message, "the value is a percentage, so write 10 for 10 percent, not 0.1");
+            self.problems.hint(
+                path,
+                message,
+                "`percent` is a percentage, not a fraction: write 10 for 10 percent, not 0.1",
+            );
         }
     }
 
@@ -236,7 +248,8 @@ impl<'c> Hints<'c> {
             self.problems.hint(
                 &path.key("rate"),
                 message,
-                "lower the rate, or set `may_raise: true` to allow a private rate above the list price",
+                "lower the clause's `rate`, or set `may_raise: true` to charge the negotiated rate even when it is \
+                 above the list price",
             );
         }
     }
@@ -251,14 +264,18 @@ impl<'c> Hints<'c> {
             [below, above].map(|band| EXAMPLE.share(band.rate).unwrap_or_default().in_currency(self.currency));
         let message = format!(
             "the discount of clause {} jumps from {before} to {after} percent when the total reaches {bound}, and the \
-             new percentage applies to the whole amount; the discount on every {} changes from {less} to {more}",
+             new percentage applies to the whole amount; for each {} of charges, the discount changes from {less} to \
+             {more}",
             clause.id,
             self.example()
         );
         self.problems.hint(
             &path.key("bands"),
             message,
-            format!("set `model: graduated` to apply {after} percent only to the part above {bound}"),
+            format!(
+                "set `model: graduated` to apply the {after} percent discount only to the part of the total above \
+                 {bound}"
+            ),
         );
     }
 

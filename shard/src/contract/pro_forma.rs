@@ -41,7 +41,11 @@ impl Compiler<'_> {
             let path = top.index(index);
             if let Some(first) = groups.insert(&own.group, index) {
                 let message = format!("billing group {} is listed twice, first at pro_forma[{first}]", own.group);
-                self.problems.error(&path.key("group"), message, "put all of the group's rules and lines in one entry");
+                self.problems.error(
+                    &path.key("group"),
+                    message,
+                    "put all of the billing group's `rules` and `lines` in one `pro_forma` entry",
+                );
             }
             made.push(self.group(own, hash, &path));
         }
@@ -144,7 +148,8 @@ impl Compiler<'_> {
         match parse_scaled(text, RATE_SCALE - 2) {
             Err(error) => self.problems.refuse(path, error),
             Ok(share) if !(0..=MARKUP_MAX.0).contains(&share) => {
-                let help = "write 10 to add 10 percent to the list price; to lower the price, use `discount`";
+                let help = "`markup` is a percentage, so write 10 to add 10 percent to the list price; to lower the \
+                            price, use `discount`";
                 self.problems.error(path, format!("markup {text} is outside the range 0 to 1000"), help);
             }
             Ok(share) => return Rate(share),
@@ -202,7 +207,8 @@ impl Compiler<'_> {
                          neither `scope` is more specific than the other",
                         rival.id, rule.id
                     ),
-                    "make one scope more specific than the other, or change the scopes so that they do not overlap",
+                    "make one rule's `scope` more specific than the other's, or change the scopes so that they do not \
+                     overlap",
                 );
             }
         }

@@ -79,9 +79,9 @@ impl Compiler<'_> {
                 "the contract's surcharges are too high: together, its overage charges, percentage fees, custom lines \
                  and taxes could raise a bill above the limit of {TIMES_MAX} times its usage charges"
             );
-            let help = "narrow each clause's `scope` so that fewer clauses apply to the same charge; if only one of \
-                        several percentages should apply, list them in the `rates` of one tax clause or the `tiers` of \
-                        one fee";
+            let help = "narrow each clause's `scope` so that fewer clauses apply to the same charge; if the \
+                        percentages are alternatives, put them in one clause, as the `rates` of a tax or the `tiers` \
+                        of a fee";
             self.problems.error(&DocumentPath::top().key("clauses"), message, help);
         }
     }

@@ -53,7 +53,7 @@ impl StandardContract {
     pub fn read(bytes: &[u8]) -> Result<StandardContract, Refusal> {
         let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("the standard contract {why}"));
         let too_long = |bytes: usize| {
-            let next = "shorten it, or apply it to each customer as a separate contract document";
+            let next = "shorten the standard contract, or give each customer its own contract document";
             invalid(format!("has {bytes} bytes, but the limit is {STANDARD_BYTES_MAX}; {next}"))
         };
         if bytes.len() > STANDARD_BYTES_MAX {

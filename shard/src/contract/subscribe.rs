@@ -58,7 +58,7 @@ impl Compiler<'_> {
                 self.problems.error(
                     path,
                     format!("subscription {own} does not identify a single subscriber"),
-                    "set either `account` alone, `payer` alone, or both `group` and `payer`",
+                    "to name the subscriber, set either `account` alone, `payer` alone, or both `group` and `payer`",
                 );
                 None
             }
@@ -132,7 +132,11 @@ impl Compiler<'_> {
         let (own, path) = (&document.id, path.key("at_once"));
         let Some(id) = &document.fee else {
             let message = format!("subscription {own} sets `at_once`, which applies only to a fee or a plan");
-            return self.problems.error(&path, message, "remove `at_once`; usage is charged on the cycle's bill");
+            return self.problems.error(
+                &path,
+                message,
+                "remove `at_once`; a subscription to a SKU is always charged on the regular bill for the cycle",
+            );
         };
         let fee = self.catalogue.and_then(|catalogue| catalogue.fee_by_id(id));
         if fee.is_some_and(|fee| fee.period != FeePeriod::Once && fee.due == FeeDue::Arrears) {
@@ -177,7 +181,8 @@ impl Compiler<'_> {
                      `flat_when_zero` and `prorate_limits`",
                     price.id
                 ),
-                "add one of these settings to the price, or subscribe to a fee instead",
+                "set `minimum`, `flat_when_zero` or `prorate_limits` on the SKU's price, or subscribe to a catalogue \
+                 `fee` instead of the SKU",
             );
         }
         if price.period != PoolPeriod::Cycle {
@@ -187,7 +192,8 @@ impl Compiler<'_> {
                     "subscription {own} cannot use SKU {id}, because the SKU's price adds up usage over a period other \
                      than the billing cycle"
                 ),
-                "subscribe to a fee instead, or set `period: cycle` in the price's `pool`",
+                "set `period: cycle` in the `pool` of the SKU's price, or subscribe to a catalogue `fee` instead of \
+                 the SKU",
             );
         }
 
@@ -208,7 +214,10 @@ impl Compiler<'_> {
                         "subscription {own} is ambiguous: the price of SKU {id} is computed separately for each {key}, \
                          and the SKU can match more than one {key}"
                     ),
-                    format!("use a SKU that matches exactly one {key}, or subscribe to a fee instead"),
+                    format!(
+                        "use a SKU that matches exactly one {key}, or subscribe to a catalogue `fee` instead of the \
+                         SKU"
+                    ),
                 );
             }
         }

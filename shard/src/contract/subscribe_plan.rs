@@ -29,8 +29,8 @@ impl Compiler<'_> {
         let id = &own.id;
         if id.len() > ID_BYTES_MAX || id.contains('/') {
             let help = format!(
-                "use at most {ID_BYTES_MAX} bytes and no '/'; bills add '/' and a number to the id to name each fee, \
-                 as in {id:.20}/1"
+                "use an `id` of at most {ID_BYTES_MAX} bytes without '/'; bills use '/' to number the subscription's \
+                 fees, for example {id:.20}/1"
             );
             self.problems.error(&path.key("id"), "the id of a plan subscription is too long or contains '/'", help);
         }
@@ -79,8 +79,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 message,
-                "subscribe to a plan instead; to change a fee or SKU subscription, set `to` to end it and start a new \
-                 subscription",
+                "subscribe to a plan instead; to change a fee or SKU subscription, give it an end date (`to`) \
+                 and add a new subscription",
             );
         }
     }
@@ -109,8 +109,8 @@ impl Compiler<'_> {
             self.problems.error(path, message, "set `plan`, `seats` or `status`");
         }
         if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
-            let help = "for a cancellation, set `settle` to `time` or `next`; for any other status change, remove \
-                        `settle`, because a pause is always prorated by time";
+            let help = "for a cancellation, set `settle` to `time` or `next`; to pause, resume or reinstate the \
+                        subscription, remove `settle` (a pause is always prorated)";
             self.problems.error(
                 &path.key("settle"),
                 format!("this change to subscription {id} does not support the given `settle` value"),
@@ -163,7 +163,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("from"),
                 message,
-                "make the plan effective earlier, or subscribe from a later day",
+                "set an earlier `effective` date on the plan, or a later `from` date on the subscription",
             );
         }
     }
@@ -194,7 +194,8 @@ impl Compiler<'_> {
             let needs = match change.settle {
                 Some(Settle::Full) => "`settle: full` requires a plan with `anchor: start`",
                 Some(Settle::Difference) => {
-                    "`settle: difference` requires both plans to have the same period and anchor"
+                    "`settle: difference` requires both plans to have the same period and anchor (the day on which \
+                     billing periods start)"
                 }
                 _ => "",
             };

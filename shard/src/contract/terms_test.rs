@@ -56,7 +56,7 @@ fn limits_with_days_of_their_own_are_prorated_within_their_cycles() {
     check(limit(json!({"prorate": "days", "from": "2024-10-05", "until": "2024-10"})), &[last]);
     check(limit(json!({"prorate": "days", "to": "2024-08-05"})), &[last]);
     let fee = json!([{"id": "f", "mechanism": "percent_fee", "percent": "3", "prorate": "days", "from": "2024-10-05"}]);
-    check(fee, &["clauses[0].prorate: clause f sets `prorate`, but has no minimum to prorate"]);
+    check(fee, &["clauses[0].prorate: clause f sets `prorate`, but has no minimum fee (`minimum`) to prorate"]);
 }
 
 #[test]
@@ -243,8 +243,8 @@ fn spans_ids_stages_and_rates_are_checked() {
         &[
             "clauses[0].until: clause c covers no billing cycle, because `until` (2025-01) is not after `effective` \
              (2025-01)",
-            "clauses[0].rate: clause c sets too high a rate for SKU storage: at 1000000000 per unit, the maximum usage \
-             of meter storage",
+            "clauses[0].rate: clause c sets too high a rate for SKU storage: at a price of 1000000000 per unit, the \
+             charge for the maximum usage of meter storage",
             "clauses[1].id: clause c is declared twice, first at clauses[0]; give",
         ],
     );
@@ -461,7 +461,7 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
     check(
         json!([currency("USD", "EUR", good.clone()), other]),
         &["clauses[1]: clauses c and d both set the billing currency of every payer for the same cycle; remove one \
-           clause, or end one"],
+           of the two currency clauses"],
     );
     other["payer"] = json!("acme");
     check(json!([currency("USD", "EUR", good.clone()), other]), &[]);
@@ -509,7 +509,8 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     );
     check(
         json!([{"group": "red", "account": "a"}, {"group": "red", "account": "b"}]),
-        &["pro_forma[1].group: billing group red is listed twice, first at pro_forma[0]; put all of the group's rules"],
+        &["pro_forma[1].group: billing group red is listed twice, first at pro_forma[0]; put all of the billing \
+           group's `rules`"],
     );
 
     check(
@@ -524,8 +525,8 @@ fn what_is_waived_by_the_hour_is_counted_by_the_hour() {
     check(
         json!([waiver]),
         &[
-            "clauses[0].source: clause w has `period: hour`, but meter storage does not store hourly sums; use a meter \
-             with `aggregation: sum`",
+            "clauses[0].source: clause w has `period: hour`, but meter storage does not store hourly sums; remove \
+             `period: hour` from the clause",
             "clauses[0].target: clause w has `period: hour`, but meter box does not store hourly sums",
         ],
     );

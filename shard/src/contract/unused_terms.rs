@@ -63,7 +63,7 @@ impl Compiler<'_> {
             format!("{whose} can never match: catalogue {} has no priced usage in this scope", catalogue.name);
         match unknown.into_iter().next() {
             Some(name) => self.problems.error(&name.path, message, name.help),
-            None => self.problems.error(path, message, "correct the names, or use * as a wildcard"),
+            None => self.problems.error(path, message, "correct the names in the scope, or use * as a wildcard"),
         }
         scope
     }
@@ -99,7 +99,7 @@ impl Compiler<'_> {
                 self.problems.warning(
                     &path.key("rates").index(all + 1),
                     message,
-                    "move the rate without a scope to the end of the list",
+                    "move the tax rate that has no `scope` to the end of `rates`",
                 );
             }
         }
@@ -113,7 +113,8 @@ impl Compiler<'_> {
             let help = self.spelling.help(
                 group,
                 others,
-                "set the same `exclusive_group` on all mutually exclusive clauses, or remove it",
+                "set the same `exclusive_group` on all mutually exclusive clauses, or remove `exclusive_group` from \
+                 this clause",
             );
             self.problems.warning(&top.key("clauses").index(members[0]).key("exclusive_group"), message, help);
         }
@@ -130,7 +131,7 @@ impl Compiler<'_> {
 
     /// Names in a scope that the catalogue, or a clause's charge, does not have.
     fn unknown_usage(&self, document: &ScopeDocument, path: &DocumentPath) -> Vec<UnknownName> {
-        let otherwise = "correct the name, or use * as a wildcard";
+        let otherwise = "correct the name in the scope, or use * as a wildcard";
         let ScopeDocument { sku, service, usage_type, operation, region, .. } = document;
         let lists = [
             ("sku", sku),
@@ -150,7 +151,7 @@ impl Compiler<'_> {
                 let help = self.spelling.help(
                     name,
                     all.keys().copied(),
-                    "use an attribute that the meters in the scope declare",
+                    "in the scope's `attributes`, use only attribute names that the catalogue's meters declare",
                 );
                 unknown.push(UnknownName { path, what: format!("attribute {name}"), help });
                 continue;
@@ -201,7 +202,8 @@ impl Compiler<'_> {
         let unknown = self.unknown_in(
             lists,
             path,
-            "correct the name; the name selects nothing until the hierarchy has a matching account, group or payer",
+            "correct the name in the scope, or add the account, billing group or payer to the hierarchy; until then, \
+             the name matches no charges",
         );
         if unknown.is_empty() && !has_members(scope, hierarchy, self.document, &known.work) {
             let message = format!(

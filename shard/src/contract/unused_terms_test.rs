@@ -67,7 +67,7 @@ fn names_in_scopes_that_nothing_has_are_told() {
             "clauses[0].scope.service[1]: clause c refers to service 'AmazonCE2', which does not match anything in \
              catalogue public; did you mean 'AmazonEC2'?",
             "clauses[0].scope.region[2]: clause c refers to region 'mars', which does not match anything in \
-             catalogue public; correct the name, or use * as a wildcard",
+             catalogue public; correct the name in the scope, or use * as a wildcard",
         ],
     );
     check_scope(
@@ -79,7 +79,7 @@ fn names_in_scopes_that_nothing_has_are_told() {
     check_scope(
         json!({"service": "AmazonSQS"}),
         &["error: clauses[0].scope.service: clause c can never match: catalogue public has no priced usage in this \
-           scope; correct the name, or use * as a wildcard"],
+           scope; correct the name in the scope, or use * as a wildcard"],
     );
 }
 
@@ -90,7 +90,7 @@ fn exclusions_that_exclude_nothing_are_told_as_such() {
     check_contract(
         json!({"clauses": [clause]}),
         &["error: clauses[0].exclude[1].service: an exclusion of clause c can never match: catalogue public has no \
-           priced usage in this scope; correct the name, or use * as a wildcard"],
+           priced usage in this scope; correct the name in the scope, or use * as a wildcard"],
     );
 }
 
@@ -100,8 +100,8 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
         json!({"account": ["a", "team-*"], "payer": ["globx"]}),
         &[
             "clauses[0].scope.account[1]: clause c refers to account 'team-*', which does not match anything in \
-             hierarchy 'acme'; correct the name; the name selects nothing until the hierarchy has a matching account, \
-             group or payer",
+             hierarchy 'acme'; correct the name in the scope, or add the account, billing group or payer to the \
+             hierarchy; until then, the name matches no charges",
             "clauses[0].scope.payer: clause c refers to payer 'globx', which does not match anything in hierarchy \
              'acme'; did you mean 'globex'?",
         ],
@@ -110,8 +110,8 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
     check_scope(
         json!({"group": "spare"}),
         &["clauses[0].scope.group: clause c refers to group 'spare', which does not match anything in hierarchy \
-           'acme'; correct the name; the name selects nothing until the hierarchy has a matching account, group or \
-           payer"],
+           'acme'; correct the name in the scope, or add the account, billing group or payer to the hierarchy; until \
+           then, the name matches no charges"],
     );
     check_scope(json!({"group": "research", "payer": "globex"}), &[]);
     check_scope(
@@ -170,8 +170,8 @@ fn clauses_whose_turn_never_comes_are_told() {
             "clauses[2].effective: clause late never applies, because it starts (2027-01) after the contract ends; \
              start it earlier, or remove it",
             "clauses[3].rates[1]: tax rate reduced of clause vat never applies, because the earlier rate VAT matches \
-             every charge and only the first matching rate is used; move the rate without a scope to the end of the \
-             list",
+             every charge and only the first matching rate is used; move the tax rate that has no `scope` to the end \
+             of `rates`",
             "clauses[1].exclusive_group: clause two is the only clause in exclusive group raets, so the group has no \
              effect; did you mean 'rates'?",
             "clauses[0].exclusive_group: clause one is the only clause in exclusive group rates, so the group has no \

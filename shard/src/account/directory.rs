@@ -84,8 +84,8 @@ impl Directory {
         entries.sort_by_key(|entry| entry.period);
         if entries.len() > ENTRIES_PER_ACCOUNT_MAX {
             let detail = format!(
-                "account '{account}' would have more than {ENTRIES_PER_ACCOUNT_MAX} membership periods; merge some \
-                 periods"
+                "account '{account}' would have more than {ENTRIES_PER_ACCOUNT_MAX} membership periods \
+                 (times during which it belongs to a customer); merge some periods"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }

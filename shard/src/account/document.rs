@@ -61,8 +61,8 @@ pub struct HierarchyDocument {
     /// The names of the billing groups that accounts can be assigned to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupName>,
-    /// The customer's linked accounts. The root account and the payers are members even without an entry. To give an
-    /// account several membership periods, add one entry for each period.
+    /// The accounts that belong to the customer. The root account and the payers belong to the customer even if they
+    /// are not listed. If an account leaves and later rejoins, add one entry for each period, with `from` and `until`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<AccountDocument>,
     /// If true, the document adds or updates only the listed accounts, and all other accounts stay unchanged. The
@@ -88,11 +88,11 @@ pub struct AccountDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
     /// The time at which the account joins the hierarchy, as an RFC 3339 timestamp or a date. A date means midnight
-    /// UTC. By default, the account is a member from the beginning.
+    /// UTC. By default, the account belongs to the hierarchy from the beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
     /// The time at which the account leaves the hierarchy, in the same format as `from`. The end time is exclusive. By
-    /// default, the membership does not end.
+    /// default, the account never leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
     /// When you change the account's `payer` or `group`, the billing cycle in which the change takes effect. Give a
@@ -146,7 +146,8 @@ impl CyclesDocument {
         let calendar = Calendar::new(self.day, self.zone.as_deref(), &self.offsets)?;
         if !calendar.is_default() && self.first == CycleId::FIRST {
             return Err(format!(
-                "`cycles.first` must be later than {} when `cycles.day` or `cycles.zone` is set",
+                "`cycles.first` must be later than {} when `cycles.day` or `cycles.zone` is set; set `cycles.first` \
+                 to the month of the customer's first billing cycle",
                 CycleId::FIRST
             ));
         }
@@ -160,8 +161,8 @@ impl CyclesDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Interim {
-    /// The days of the cycle on which interim bills are issued, from 2 to 28 and in ascending order. The bills are
-    /// issued at the start of each day.
+    /// The days of the billing cycle on which interim bills are issued, such as `[10, 20]`. List days from 2 to 28 in
+    /// ascending order. An interim bill is issued at the start of each listed day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<u8>,
     /// A billing threshold, as a decimal amount in the catalogue's currency. A payer gets an interim bill as soon as
@@ -334,7 +335,10 @@ impl HierarchyDocument {
             );
         }
         if let Some(spend) = spend.filter(|spend| *spend <= Money::ZERO) {
-            let message = format!("a spend threshold of {spend} would trigger interim bills endlessly");
+            let message = format!(
+                "a spend threshold of {spend} would trigger interim bills endlessly, because unbilled \
+                 charges of zero already reach it"
+            );
             problems.error(&path.key("spend"), message, "use an amount greater than zero");
         }
     }
@@ -417,7 +421,7 @@ impl HierarchyDocument {
                 problems.error(
                     &path,
                     message,
-                    "remove one entry, or set `from` and `until` so that the periods do not overlap",
+                    "remove one of the account's entries, or set `from` and `until` so that the periods do not overlap",
                 );
             }
             if earlier.first().is_some_and(|row| (&row.payer, &row.group) != (&account.payer, &account.group)) {

@@ -47,15 +47,15 @@ impl Hierarchy {
         let mut periods = self.accounts[index].periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         let Some(last) = periods.last_mut().filter(|last| last.until == OPEN && last.from < at) else {
             let detail = format!(
-                "account '{id}' cannot leave '{root}' at {at}, because it is not a member before that time or its \
-                 membership already has an end date"
+                "account '{id}' cannot leave '{root}' at {at}, because the account has not joined that \
+                 customer before then, or already has a leaving date (`until`)"
             );
             return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; see 'accounts show {id}'")));
         };
         if let Some(free_from) = free_from.filter(|free_from| at < *free_from) {
             let detail = format!(
-                "account '{id}' may have recorded usage in '{root}' at or after {at}; the earliest possible date is \
-                 {free_from}"
+                "account '{id}' may have recorded usage in '{root}' at or after {at}, so it cannot leave at \
+                 that time; the earliest possible date is {free_from}"
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }

@@ -143,7 +143,7 @@ impl Hierarchy {
             if count > NAMES_EVER_MAX {
                 let detail = format!(
                     "customer '{}' would have {count} {what} including removed ones, but the limit is \
-                     {NAMES_EVER_MAX}; create a new customer",
+                     {NAMES_EVER_MAX} over the customer's lifetime; reuse an earlier name, or create a new customer",
                     self.root
                 );
                 return Err(Refusal::new(Reason::LimitReached, detail));
@@ -174,7 +174,8 @@ impl Hierarchy {
     fn check_fixed(&self, document: &HierarchyDocument, running: CycleId) -> Result<(), Refusal> {
         let fixed = |what: &str, was: String, is: String| {
             let detail = format!(
-                "the {what} of hierarchy '{}' is {was} and cannot be changed to {is}; create a new customer instead",
+                "the {what} of hierarchy '{}' is {was} and cannot be changed to {is}; create a new customer instead \
+                 of changing this one",
                 self.root
             );
             Err(Refusal::new(Reason::VersionConflict, detail))
@@ -502,8 +503,8 @@ fn check_periods(account: &Account, next: Option<&[Period]>, counted: &CountedUs
                 Some(period) => at = period.until,
                 None => {
                     let detail = format!(
-                        "account '{}' must remain a member between {at} and {free_from}, because it may have recorded \
-                         usage in that time; the earliest possible end is {free_from}",
+                        "account '{}' must remain in the hierarchy between {at} and {free_from}, because it may have \
+                         recorded usage in that time; the earliest possible end is {free_from}",
                         account.id
                     );
                     return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

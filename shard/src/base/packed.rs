@@ -73,7 +73,7 @@ fn longest_numbers(out: &mut Vec<u8>, values: &[u64]) {
 #[derive(Clone, Copy, Debug)]
 pub struct Unpacker<'a>(pub &'a [u8]);
 
-const MALFORMED: &str = "a packed row is truncated or has a value out of range";
+const MALFORMED: &str = "a row of binary-encoded data is truncated or has a value out of range";
 
 impl<'a> Unpacker<'a> {
     pub fn is_empty(&self) -> bool {

@@ -224,7 +224,7 @@ impl BillToDocument {
                 problems.error(
                     &path,
                     "an earlier entry is for the same payer",
-                    "set a different `payer`, or merge the two entries",
+                    "set a different `payer` in one of the two entries, or merge them",
                 );
             }
             let mut check = FieldCheck { path: &path, problems };
@@ -273,7 +273,7 @@ impl FieldCheck<'_> {
         let is_bad =
             |own: &String| own.trim().is_empty() || own.len() > TEXT_BYTES_MAX || own.contains(char::is_control);
         for (field, _) in fields.into_iter().filter(|(_, text)| text.is_some_and(is_bad)) {
-            let help = format!("use a single line of 1 to {TEXT_BYTES_MAX} bytes");
+            let help = format!("use a single line of text of 1 to {TEXT_BYTES_MAX} bytes");
             self.problems.error(
                 &self.path.key(field),
                 format!("{field} is blank, is too long or contains a control character"),

@@ -38,15 +38,16 @@ pub struct PaymentTerms {
     /// due date, as in `[3d, 15d]`. List up to 15 entries in ascending order.
     #[serde(default)]
     pub retry: Vec<Days>,
-    /// The minimum time between a bill and its direct debit. The bill serves as the advance notice of the debit.
+    /// The minimum time between issuing a bill and collecting it by direct debit, such as `14d`. The bill itself gives
+    /// the payer advance notice of the debit.
     #[serde(default = "notice")]
     pub notice: Days,
     /// If true, one payment collects all bills that are due. If false, each bill is collected by a separate payment.
     #[serde(default = "yes")]
     pub bundle: bool,
-    /// How to apply a payment that does not name a bill. If true, and exactly one open bill has the same amount as the
-    /// payment, the payment settles that bill. Failing that, a payment that equals the total of all due bills settles
-    /// those bills. Otherwise, the payment settles the oldest bills first.
+    /// Whether a payment that does not name a bill is matched to bills by its amount. If true, and exactly one open
+    /// bill has the payment's amount, the payment settles that bill. If true, and the payment instead equals the total
+    /// of all due bills, it settles those bills. In all other cases, the payment settles the oldest bills first.
     #[serde(default = "yes")]
     pub exact: bool,
     /// The dunning levels for overdue bills, in order. A payer moves up one level at a time. A policy can have up to 16
@@ -64,13 +65,13 @@ pub struct PaymentTerms {
     /// How unapplied cash is handled. Unapplied cash is any payment or credit that does not settle a bill.
     #[serde(default)]
     pub credit: FreeMoney,
-    /// The minimum account age for first-use alerts, such as `30d`. An alert is raised when an account of at least this
-    /// age uses a service or a region for the first time. This setting is read only from the catalogue's first
-    /// collection policy. Default: no alert.
+    /// Raises an alert when an established account uses a service or a region for the first time. The value is the
+    /// minimum age of the account, such as `30d`. This setting is read only from the catalogue's first collection
+    /// policy. Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_use: Option<Days>,
-    /// Raises an alert when a new customer spends too much. This setting is read only from the catalogue's first
-    /// collection policy. Default: no alert.
+    /// Raises an alert when a new customer's charges exceed its payments by more than a set amount. This setting is
+    /// read only from the catalogue's first collection policy. Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newcomer: Option<NewcomerRule>,
 }
@@ -86,8 +87,8 @@ pub struct CollectionStep {
     /// The payer reaches this dunning level when its oldest unpaid item is this many days overdue, such as `16d`. The
     /// value must be greater than the previous level's `after`.
     pub after: Days,
-    /// The minimum wait before the payer can reach this dunning level, counted from the event that announced the
-    /// previous level. The value must be at least `1d`.
+    /// The minimum time between the previous dunning level and this one. The time is counted from when the previous
+    /// level's event was published. The value must be at least `1d`.
     #[serde(default = "one_day")]
     pub least: Days,
     /// If true, the payer does not reach this level automatically. An operator must set the level with
@@ -115,8 +116,8 @@ pub enum FreeMoney {
 pub struct NewcomerRule {
     /// How long a customer counts as new after it starts, such as `30d`.
     pub within: Days,
-    /// The alert threshold. The alert is raised when the cost of a billing cycle exceeds the customer's payments so far
-    /// by more than this amount.
+    /// The alert threshold. The alert is raised when a new customer's estimated charges for the current billing cycle
+    /// exceed all its payments so far by more than this amount.
     pub may_owe: Money,
 }
 

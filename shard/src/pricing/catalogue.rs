@@ -123,8 +123,8 @@ pub fn check_correction(
     let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("individual records");
     if let Some(keeps) = aggregation.rules().irreversible.or(of_records).filter(|_| corrects) {
         let detail = format!(
-            "meter {meter} does not accept corrections, because it stores {keeps}; send the record without the \
-             `corrects` field"
+            "meter {meter} does not accept corrections, because it stores {keeps} rather than a \
+             running total; send the record without the `corrects` field"
         );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
@@ -155,7 +155,10 @@ pub enum MeterError {
          the record"
     )]
     UnknownMeter,
-    #[error("the meter does not declare attribute '{0}'; remove the attribute or declare a new meter")]
+    #[error(
+        "the meter does not declare attribute '{0}'; remove the attribute from the usage record, or declare a \
+         new meter that has the attribute"
+    )]
     UnknownAttribute(String),
 }
 

@@ -240,7 +240,7 @@ impl Compiler<'_> {
             self.problems.warning(
                 &self.top.key("zones").index(index),
                 message,
-                "use the zone in a SKU's `match.hours`, or remove it",
+                "use the time zone in a SKU's `match.hours`, or remove it from `zones`",
             );
         }
 
@@ -254,7 +254,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &self.top.key("prices"),
                 message,
-                "let several SKUs share a price, or use `period: cycle`",
+                "reduce the number of prices with `period: contract_year`: let several SKUs share a price, or use \
+                 `period: cycle`",
             );
         }
         let path = self.top.key("source");
@@ -264,7 +265,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &path,
                 message,
-                "use one `source` entry for each imported price list, rather than one for each part of a list",
+                "shorten the `source` list: use one entry for each imported price list, rather than one for each \
+                 part of a list",
             );
         }
         if document.not_for.len() > NOT_FOR_MAX {
@@ -384,7 +386,7 @@ impl Compiler<'_> {
             self.problems.warning(
                 &path,
                 format!("price {id} is not used by any SKU"),
-                "refer to the price from a SKU, or remove it",
+                "set a SKU's `price` to this price's id, or remove the price",
             );
         }
         skus.into_iter().collect()
@@ -469,7 +471,11 @@ impl Compiler<'_> {
                         pool.id
                     );
                     let known = skus.iter().map(|sku| sku.id.as_str()).filter(|sku| sku != text);
-                    let help = self.spelling.help(text, known, "use the id of a declared SKU, or remove the entry");
+                    let help = self.spelling.help(
+                        text,
+                        known,
+                        "use the id of a declared SKU, or remove this entry from the free pool's `skus`",
+                    );
                     self.problems.error(&path, message, help);
                 }
             }

@@ -43,7 +43,8 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path,
                     message,
-                    "move the fee to a plan, or remove these fields and set a `quantity` on the subscription",
+                    "move the fee to a plan, or remove `per_seat` and `free_seats` and set a `quantity` on the \
+                     subscription",
                 );
             }
             let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
@@ -85,7 +86,11 @@ impl Compiler<'_> {
         // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
             let message = format!("fee {} is a one-time fee, so it cannot be charged in advance or prorated", fee.id);
-            self.problems.error(path, message, "remove the fields `in` and `prorate`, or use a recurring `period`");
+            self.problems.error(
+                path,
+                message,
+                "remove the fields `in` and `prorate` from the fee, or use a recurring `period`",
+            );
         }
         if fee.period == FeePeriod::Day
             && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
@@ -103,7 +108,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("days"),
                 message,
-                "set `days` to a value from 1 to 366, and use it only on a recurring fee with `prorate: days`",
+                "set the fee's `days` to a value from 1 to 366, and use it only on a recurring fee with `prorate: \
+                 days`",
             );
         }
 

@@ -195,7 +195,7 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
                      has `model: stairstep`",
                     index + 1
                 ),
-                "give the tier only a flat fee (`flat`), or use `model: volume`",
+                "give the tier only a flat fee (`flat`), or use `model: volume` to charge a rate per unit",
             );
         } else if tier.rate.is_none() && tier.flat.is_none() && tier.percent.is_none() {
             problems.error(
@@ -244,7 +244,7 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
                          `reached_by`",
                         index + 1
                     ),
-                    "move the value to the `up_to` list under `reached_by`, or remove `reached_by`",
+                    "move the tier's upper bound to the `up_to` list under `reached_by`, or remove `reached_by`",
                 );
             }
             tiers.push(Tier { begin, end: None, rate, flat, block, cap });

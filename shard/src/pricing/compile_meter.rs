@@ -59,7 +59,7 @@ impl Compiler<'_> {
                         meter.id,
                         meter.attributes.len()
                     ),
-                    "keep only the attributes that a price or a clause uses",
+                    "in the meter's `attributes`, keep only the attributes that a price or a clause uses",
                 );
             }
             let mut attributes: Vec<Arc<str>> = Vec::with_capacity(meter.attributes.len());
@@ -123,9 +123,10 @@ impl Compiler<'_> {
         let wrong = match (meter.aggregation, meter.of) {
             (Aggregation::Unique, Some(CountedOf::Quantity)) | (Aggregation::Sum, _) => None,
             (Aggregation::Unique, _) => Some(("must specify which values to count", "add `of: quantity`")),
-            (_, Some(_)) => {
-                Some(("does not support the field `of`", "remove the field, or set `aggregation` to `sum` or `unique`"))
-            }
+            (_, Some(_)) => Some((
+                "does not support the field `of`",
+                "remove `of` from the meter, or set `aggregation` to `sum` or `unique`",
+            )),
             (_, None) => None,
         };
         if let Some((message, help)) = wrong {
@@ -136,7 +137,10 @@ impl Compiler<'_> {
             );
         }
         if meter.of == Some(CountedOf::Amount) && meter_scale(meter) != SCALE {
-            let message = format!("meter {id} counts amounts of money, which always have {SCALE} decimals");
+            let message = format!(
+                "meter {id} counts amounts of money, which always have {SCALE} decimals, so it cannot set a \
+                 different `scale`"
+            );
             self.problems.error(&path.key("scale"), message, "remove `scale`");
         }
         if meter.keep_records && (meter.aggregation != Aggregation::Sum || meter.bucket != Bucket::Month) {
@@ -162,7 +166,8 @@ impl Compiler<'_> {
         }
         if meter.level.takes_shares() && meter.level.carry {
             let message = format!(
-                "meter {id} has `level.records: share`, so its value cannot carry over to the next billing cycle"
+                "meter {id} has `level.records: share` (each record covers a fraction of one billing cycle), \
+                 so its value cannot carry over to the next billing cycle"
             );
             self.problems.error(
                 &path.key("level").key("carry"),

@@ -69,7 +69,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 message,
-                "move the price to the catalogue, or use an allowance with `period: year`",
+                "move the price from the plan to the catalogue's `prices`, or give the plan yearly free units with \
+                 an allowance that has `period: year`",
             );
         }
         self.work.steps(PAIR_STEPS + lists.meters.len()).then_some(())?;
@@ -107,7 +108,7 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path.key("effective"),
                         message,
-                        "remove one version, or give it a later `effective` date",
+                        "remove one version of the plan, or give it a later `effective` date",
                     );
                 }
             }
@@ -154,7 +155,7 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path.key(list),
                     message,
-                    "split it into several plans, and subscribe customers to all of them",
+                    "split the plan into several plans, and subscribe customers to all of them",
                 );
             }
             let mut seen = BTreeSet::new();

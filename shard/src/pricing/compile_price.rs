@@ -119,7 +119,7 @@ impl Compiler<'_> {
         if price.changes.len() > CHANGES_MAX {
             let message =
                 format!("price {id} has {} entries in `changes`, but the limit is {CHANGES_MAX}", price.changes.len());
-            self.problems.error(&path, message, "move the later changes to a new catalogue version");
+            self.problems.error(&path, message, "move the later entries of `changes` to a new catalogue version");
         }
 
         // Only a plain price of units can change within a cycle.
@@ -131,8 +131,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &path,
                 message,
-                "remove `changes` and change the price in a new catalogue version, or use a unit-based `model` such as \
-                 `per_unit`",
+                "remove `changes` and set the new price in a new catalogue version, or use a unit-based `model` such \
+                 as `per_unit`",
             );
             return Vec::new();
         }
@@ -191,7 +191,8 @@ impl Compiler<'_> {
             self.problems.error(
                 &path,
                 message,
-                "use only `payer` or `customer` in `split_by`, and give each SKU a separate price",
+                "use only `payer` or `customer` in `split_by`; to count each SKU's usage separately, give each SKU a \
+                 separate price",
             );
         }
         let has = [
@@ -213,7 +214,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path,
                 message,
-                "give the tiers only a `rate`, or set `model` to `graduated` or `stairstep`",
+                "give the tiers only a `rate`, or set the price's `model` to `graduated` or `stairstep`",
             );
         }
         let flats = price.tiers.iter().map(|tier| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok()));
@@ -301,8 +302,8 @@ impl Compiler<'_> {
                      `pool.period` or `flat_when_zero`",
                     price.id
                 ),
-                "remove either `records` or the conflicting fields; to offer free usage with `records`, set \
-                 `records.free` or `records.free_amount`",
+                "remove `records` from the price, or remove the fields that conflict with it; to offer free usage \
+                 with `records`, set `records.free` or `records.free_amount`",
             );
         }
         RecordRule { free: records.free, free_amount, minimum, maximum }

@@ -60,7 +60,8 @@ impl Compiler<'_> {
                              declares that attribute",
                             price.id
                         ),
-                        "declare a new meter with the attribute, or remove the attribute from `split_by`",
+                        "declare a new meter that lists the attribute in `attributes`, or remove the attribute from \
+                         `split_by`",
                     );
                 }
             }
@@ -84,8 +85,8 @@ impl Compiler<'_> {
                              store daily or hourly totals",
                             price.id, meter.id
                         ),
-                        "set `attribution: prorata`, or use a `sum` or `count` meter with `bucket: day` or `bucket: \
-                         hour`",
+                        "set `attribution: prorata` on the price, or use a `sum` or `count` meter with `bucket: day` \
+                         or `bucket: hour`",
                     );
                 }
                 for pool in sku.pools.iter().take_while(|_| self.work.step()) {
@@ -99,8 +100,8 @@ impl Compiler<'_> {
                                  not store daily or hourly totals",
                                 free.id, meter.id
                             ),
-                            "set `share: prorata`, or use a `sum` or `count` meter with `bucket: day` or `bucket: \
-                             hour`",
+                            "set `share: prorata` on the free pool, or use a `sum` or `count` meter with `bucket: \
+                             day` or `bucket: hour`",
                         );
                     }
                 }
@@ -169,7 +170,7 @@ impl Compiler<'_> {
                              does not match that period",
                             price.id, meter.id
                         ),
-                        "set a longer `pool.period`, or use a meter with `bucket: hour`",
+                        "set a longer `pool.period` on the price, or use a meter with `bucket: hour`",
                     );
                 }
                 if !adds_up && told.insert((number, meter.id.clone())) {
@@ -181,8 +182,10 @@ impl Compiler<'_> {
                             price.id, meter.id
                         ),
                         match is_year {
-                            true => "set `pool.period` to `cycle`, or use a `sum` or `count` meter",
-                            false => "set `pool.period` to `cycle`, or use a `sum`, `count` or `maximum` meter",
+                            true => "set the price's `pool.period` to `cycle`, or use a `sum` or `count` meter",
+                            false => {
+                                "set the price's `pool.period` to `cycle`, or use a `sum`, `count` or `maximum` meter"
+                            }
                         },
                     );
                 }
@@ -208,7 +211,7 @@ impl Compiler<'_> {
                             "price {} has per-record rules (`records`), but meter {} does not store individual records",
                             price.id, meter.id
                         ),
-                        "use a meter with `keep_records: true`, or remove `records`",
+                        "use a meter with `keep_records: true`, or remove `records` from the price",
                     );
                 }
                 let is_plain =
@@ -221,8 +224,8 @@ impl Compiler<'_> {
                              (`records`)",
                             sku.id, price.id
                         ),
-                        "remove `convert` and take the SKU out of its free pools, because per-record rules use each \
-                         record's original quantity",
+                        "remove `convert` from the SKU and take the SKU out of its free pools, because per-record \
+                         rules use each record's original quantity",
                     );
                 }
             }
@@ -239,11 +242,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.price_path(number).key("per_record"),
                         format!(
-                            "price {} charges a fee per record, but meter {} splits records over time, so one record \
-                             could be charged several times",
+                            "price {} charges a fee per record, but meter {} splits records over time (`spread: \
+                             time`), so one record could be charged several times",
                             prices[number].id, meter.id
                         ),
-                        "remove `per_record`, or count the records with a separate meter",
+                        "remove `per_record` from the price, or count the records with a separate meter",
                     );
                 }
             }
@@ -295,7 +298,7 @@ impl Compiler<'_> {
                              over time)",
                             price.id, meter.id
                         ),
-                        "use a meter with `aggregation: time_weighted`, or remove `prorate`",
+                        "use a meter with `aggregation: time_weighted`, or remove `prorate` from the price",
                     );
                 }
                 if !sku.pools.is_empty() && told.insert((usize::MAX, meter.id.clone())) {
@@ -383,11 +386,12 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path.key("up_to"),
                         format!(
-                            "`up_to` lists {} bounds for the {tiers} tiers of price {}",
+                            "`up_to` lists {} bounds for the {tiers} tiers of price {}, but needs one bound fewer \
+                             than there are tiers",
                             reached.up_to.len(),
                             price.id
                         ),
-                        "list one upper bound for every tier except the last",
+                        "in `up_to`, list one upper bound for every tier except the last",
                     );
                 }
                 let mut bounds: Vec<Quantity> = Vec::with_capacity(reached.up_to.len());
@@ -398,7 +402,8 @@ impl Compiler<'_> {
                         self.problems.error(
                             &path,
                             format!(
-                                "tier {} of price {} ends at {bound}, which is not above its start",
+                                "tier {} of price {} ends at {bound}, which is not above its start (the previous \
+                                 tier's `up_to`, or 0 for the first tier)",
                                 number + 1,
                                 price.id
                             ),

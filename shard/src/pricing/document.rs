@@ -45,7 +45,7 @@ pub struct CatalogueDocument {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
     /// The customers to exclude from this catalogue version. These customers stay on the previous version until a later
-    /// version no longer excludes them. A version that excludes customers cannot add meters.
+    /// version no longer excludes them. A catalogue version that sets `not_for` cannot add meters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_for: Vec<AccountId>,
     /// When and how amounts are rounded. By default, only the payable amount is rounded, half up, to the currency's
@@ -154,14 +154,16 @@ pub struct MeterDocument {
     /// The names of the attributes that records can have, up to 16. A record with any other attribute is rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attributes: Vec<String>,
-    /// The field of a usage record that the meter aggregates: `quantity` or `amount`. A `unique` meter requires `of:
-    /// quantity`. For a `sum` meter, the default is `quantity`. Other aggregations do not accept this field.
+    /// The field of a usage record that the meter aggregates: `quantity` or `amount`. A `unique` meter counts the
+    /// distinct values of `quantity`, and must set `of: quantity`. For a `sum` meter, the default is `quantity`. Other
+    /// aggregations do not accept this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<CountedOf>,
     /// If true, the meter stores each usage record's value individually. Set this if the meter's price has per-record
-    /// rules (`records`). Only for `sum` meters with `bucket: month`. The meter then rejects corrections. At most 4,096
-    /// records of one account's series of usage can have the same timestamp. If more than 1,000,000 records are priced
-    /// together in one pool, that pool is not charged. Default: false.
+    /// rules (`records`). Only for `sum` meters with `bucket: month`. The meter then rejects corrections. Two limits
+    /// apply. In one series (one account's usage of one kind), at most 4,096 records can have the same timestamp. A
+    /// pool (usage that is priced together) can have at most 1,000,000 records, and a larger pool is not charged.
+    /// Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_records: bool,
     /// The gauge settings of a `time_weighted` meter. Other aggregations do not accept this field.
@@ -174,9 +176,9 @@ pub struct MeterDocument {
     /// classes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each_record: Option<EachRecordDocument>,
-    /// If true, records can have negative quantities, and usage with a negative total is paid out to the customer. The
-    /// total is computed for each series (one account's usage of one kind). Only for `sum` meters with `bucket: month`.
-    /// Default: false.
+    /// If true, usage records can have negative quantities. If the records of a series (one account's usage of one
+    /// kind) add up to a negative total, the resulting amount is paid to the customer. Only for `sum` meters with
+    /// `bucket: month`. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub signed: bool,
     /// How to round a usage record that has too many decimals. A `quantity` is rounded to the meter's `scale`, and an
@@ -193,11 +195,12 @@ pub enum Spread {
     /// The whole quantity is counted at the record's `start` time.
     #[default]
     None,
-    /// The record's quantity is spread evenly from its `start` to its `end`. The record is split at the end of each
-    /// hourly or daily bucket, at the end of each billing cycle, and when the account moves to another hierarchy. Each
-    /// part is rounded towards zero to the meter's `scale`, and the last part gets the remainder. Each non-zero part
-    /// counts as a separate record, so a part that falls in a closed cycle is late usage. If any part cannot be
-    /// accepted, the whole record is rejected. A record can span at most 31 days.
+    /// The record's quantity is spread evenly from its `start` to its `end`. For example, with hourly buckets, 10 units
+    /// from 09:00 to 11:00 count as 5 units in each hour. The record is split into parts at the end of each hourly or
+    /// daily bucket, at the end of each billing cycle, and when the account moves to another customer. Each part is
+    /// rounded towards zero to the meter's number of decimals (`scale`), and the last part gets the remainder. Each
+    /// non-zero part counts as a separate record, so a part that falls in a closed cycle is late usage. If any part
+    /// cannot be accepted, the whole record is rejected. A record can span at most 31 days.
     Time,
 }
 
@@ -216,16 +219,18 @@ pub enum Aggregation {
     /// the quantities are first added up for each bucket, and the highest total is billed. The meter rejects
     /// corrections.
     Maximum,
-    /// The quantity of the record with the latest end time. If two records end at the same time, the record with the
-    /// greater id is used. A record that has a sequence number instead of an id is compared as `producer/number`. When
-    /// usage is pooled, for example across accounts, the latest quantities are added up. The meter rejects corrections.
+    /// The meter reports the quantity of the usage record with the latest end time. If two records end at the same
+    /// time, the record with the greater id is used. For this comparison, a record that has a sequence number instead
+    /// of an id gets the id `<producer>/<sequence number>`. When usage is pooled, for example across accounts, the
+    /// latest quantities are added up. The meter rejects corrections.
     Latest,
-    /// The exact number of distinct values, such as user ids, in the record field given by `of`. When usage is pooled,
-    /// for example across accounts, each value is counted once for the whole pool.
+    /// The exact number of distinct values, such as numeric user ids, in the `quantity` field of the usage records. The
+    /// meter must set `of: quantity`. When usage is pooled, for example across accounts, each value is counted once for
+    /// the whole pool.
     Unique,
     /// The time-weighted average of a gauge, such as provisioned storage, over the whole billing cycle. When usage is
-    /// pooled, for example across accounts, the averages are added up. A gauge that drops below zero at any time is not
-    /// charged. The meter rejects corrections.
+    /// pooled, for example across accounts, the averages are added up. If a gauge drops below zero at any time in the
+    /// cycle, its usage is listed on the bill as unpriced and is not charged. The meter rejects corrections.
     TimeWeighted,
     /// The 95th percentile of the cycle's hourly or five-minute buckets. A bucket without records counts as zero. The
     /// highest 5% of the buckets (rounded down to a whole number of buckets) are ignored, and the highest remaining
@@ -240,9 +245,10 @@ pub enum Aggregation {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CountedOf {
-    /// The record's `quantity`. For a `unique` meter, the quantity is a number that identifies something, such as a
-    /// user or a device. On such a meter, a correction cancels one record with the same number. The number stays in the
-    /// count until all its records are cancelled.
+    /// The meter aggregates each usage record's `quantity`. A `unique` meter treats the quantity as a numeric id, such
+    /// as a user id, and counts the distinct ids. On a `unique` meter, a correction cancels one record with the same
+    /// numeric id. For example, if user 42 appears in two records, that user is counted until both records are
+    /// cancelled.
     Quantity,
     /// The amount of money in the record's `amount` field, which every record must then have. The record's quantity is
     /// ignored. Only for `sum` meters.
@@ -276,14 +282,15 @@ pub enum LevelRecords {
     /// same `start`, the record with the greater id is used.
     #[default]
     Level,
-    /// The record adds its quantity to the gauge at its `start` time. The quantity can be negative. All changes with
-    /// the same `start` are combined into one change.
+    /// Each usage record adds its `quantity` to the gauge's value at the record's `start` time. For example, `2` adds
+    /// two seats and `-1` removes one. The quantities of records with the same `start` are added up and applied as one
+    /// change.
     Change,
-    /// Each record adds `quantity` units to the gauge at its `start` time. The record's `amount` is the fraction of the
-    /// billing cycle to charge those units for, such as `0.5` for half. The fraction is from 0 to 1, with at most 9
-    /// decimals. Without an `amount`, the units are charged for the rest of the cycle. Records cannot remove units.
-    /// Records with the same `start` are applied in ascending order of `amount`, beginning with those that have no
-    /// `amount`.
+    /// Each usage record adds units to the gauge and states the fraction of the billing cycle to charge them for. For
+    /// example, a record with `quantity: 12` and `amount: 0.5` adds 12 seats at its `start` time and charges them for
+    /// half a cycle. The `amount` is from 0 to 1, with at most 9 decimals. Without an `amount`, the units are charged
+    /// for the rest of the cycle. Records cannot remove units. If several records have the same `start`, those without
+    /// an `amount` fill the price's tiers first, followed by the others in ascending order of `amount`.
     Share,
 }
 
@@ -318,8 +325,8 @@ pub enum Bucket {
     Day,
     /// One value for each hour.
     Hour,
-    /// One value for every five minutes. Use this for `percentile_95`, or for time-of-day prices that do not start and
-    /// end on a whole hour in UTC.
+    /// The meter stores one value for every five minutes. Use this bucket for the `percentile_95` aggregation, or for
+    /// time-of-day prices that do not start and end on a whole hour in UTC.
     FiveMinutes,
 }
 
@@ -404,8 +411,8 @@ pub struct ConvertDocument {
     /// The number of metered units in one priced unit. For example, `1073741824` converts bytes to GB. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divide: Option<String>,
-    /// If true, the quantity is also divided by the number of hours in the billing cycle. This converts unit-hours to
-    /// unit-months.
+    /// If true, the metered quantity is divided by the number of hours in the billing cycle, as well as by `divide`.
+    /// For example, 720 GB-hours in a 30-day cycle become 1 GB-month.
     #[serde(default)]
     pub by_hours_of_cycle: bool,
 }

@@ -36,7 +36,8 @@ pub struct FeeDocument {
     /// of a partial period. Requires `prorate: days`. Default: the actual number of days in the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
-    /// If true, the fee is charged for each seat of the subscription. Only for the fees of a plan. Default: false.
+    /// If true, the fee is charged for each seat of the subscription. Only a fee in a plan can set this field. Default:
+    /// false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_seat: bool,
     /// The number of seats that are not charged. Requires `per_seat: true`. Default: 0.

@@ -29,10 +29,13 @@ pub struct PlanDocument {
     pub catalogue: CatalogueName,
     /// The day on which this version takes effect, as a date such as `2026-09-01`.
     pub effective: Timestamp,
-    /// The subscribers that get this version, if the plan has an earlier version. Default: `new`.
+    /// Which subscribers get this version of the plan: only new subscribers (`new`), also existing subscribers at their
+    /// next renewal (`renewal`), or all subscribers at once (`all`). Applies only if the plan has an earlier version.
+    /// Default: `new`.
     #[serde(rename = "for", default, skip_serializing_if = "is_default")]
     pub audience: Audience,
-    /// The day from which the periods of the plan's fees and allowances are counted. Default: `calendar`.
+    /// The day from which the periods of the plan's fees and allowances are counted. Use `calendar` to follow the
+    /// customer's billing cycles, or `start` to count from the subscription's first paid day. Default: `calendar`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub anchor: PlanAnchor,
     /// The length of the free trial in days, from 0 to 3,660. A subscription that starts on this plan pays no recurring
@@ -47,8 +50,8 @@ pub struct PlanDocument {
     /// not counting its trial. Default: no fixed term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub months: Option<u32>,
-    /// The plan's recurring and one-time fees. A one-time fee is charged once per subscription. After a switch to
-    /// another plan, a one-time fee with the same id is not charged again.
+    /// The plan's recurring and one-time fees. A one-time fee is charged once per subscription. If a subscription
+    /// switches between two plans that both have a one-time fee with the same id, that fee is not charged again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fees: Vec<FeeDocument>,
     /// The free units that are included in the plan.
@@ -72,11 +75,12 @@ pub enum Audience {
     /// subscribers keep their version.
     #[default]
     New,
-    /// New and existing subscribers. An existing subscriber moves to this version at its first renewal (the start of a
-    /// new period) on or after the `effective` date.
+    /// This plan version applies to new subscribers, and to existing subscribers when they renew. An existing
+    /// subscriber moves to this version at its first renewal (the start of a new period) on or after the `effective`
+    /// date.
     Renewal,
-    /// New and existing subscribers. Existing subscribers move to this version on the `effective` day, and their fees
-    /// are prorated by time.
+    /// This plan version applies to both new and existing subscribers. Existing subscribers move to this version on the
+    /// `effective` day, and their fees are prorated by time.
     All,
 }
 
@@ -85,12 +89,13 @@ pub enum Audience {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PlanAnchor {
-    /// Periods are aligned with the customer's billing calendar. A monthly period is one billing cycle, and a yearly
-    /// period starts with the January cycle. A partial first period is prorated.
+    /// The periods of the plan's fees and allowances are aligned with the customer's billing calendar. A monthly period
+    /// is one billing cycle, and a yearly period starts with the January cycle. A partial first period is prorated.
     #[default]
     Calendar,
-    /// Periods are counted from the subscription's first paid day. If a month is too short to have that day, such as
-    /// the 31st, the period starts on the month's last day.
+    /// The periods of the plan's fees and allowances are counted from the subscription's first paid day, which is the
+    /// first day after any trial. If a month is too short to have that day, such as the 31st, the period starts on the
+    /// month's last day.
     Start,
 }
 
@@ -119,8 +124,9 @@ pub struct AllowanceDocument {
     /// prorate by whole days. With `none`, the full allowance is granted. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
-    /// The number of periods for which unused units roll over, from 0 to 120. The units that expire first are used
-    /// first. Default: 0.
+    /// The number of further periods in which an allowance's unused units remain available, from 0 to 120. For example,
+    /// with `1` on a monthly allowance, September's unused units can still be used in October. The units that expire
+    /// first are used first. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub carry_over: u32,
     /// If true, the customer's other accounts can use the units that the subscriber does not use. Default: false.

@@ -11,8 +11,8 @@ use super::document_fee::is_default;
 pub struct PoolDocument {
     /// How the usage of this price's SKUs is grouped before tiers apply. Each group (pool) moves through the tiers
     /// separately. You can group by `account`, `group`, `payer`, `customer`, `region`, `service`, `sku` and
-    /// `attribute:<name>`. If the list does not include `account`, `group`, `payer` or `customer`, then `payer` is
-    /// added.
+    /// `attribute:<name>`. If the list has none of `account`, `group`, `payer` and `customer`, usage is also grouped by
+    /// payer. For example, `[region]` gives each payer one pool per region.
     #[serde(default)]
     pub split_by: Vec<String>,
     /// How long usage accumulates towards the price's tiers. The tiers, free units, minimum and maximum reset at the
@@ -33,10 +33,10 @@ pub enum PoolPeriod {
     Day,
     /// One hour. The meters must store hourly buckets.
     Hour,
-    /// Usage accumulates for twelve billing cycles, counted from the start of the contract (`starts`). Without a
-    /// contract, the year is counted from the hierarchy's first cycle. Requires `sum` or `count` meters, and `split_by`
-    /// can contain only `payer` or `customer`. The year-to-date usage is carried from bill to bill in the customer's
-    /// balances.
+    /// Usage accumulates towards the price's tiers for twelve billing cycles, counted from the start of the contract
+    /// (`starts`). Without a contract, the twelve cycles are counted from the customer's first billing cycle. Requires
+    /// `sum` or `count` meters, and `split_by` can contain only `payer` or `customer`. Each issued bill records the
+    /// year-to-date usage as a balance, and the next bill continues from that total.
     ContractYear,
 }
 
@@ -48,8 +48,9 @@ pub enum Attribution {
     /// Each tier or free quantity is divided in proportion to usage.
     #[default]
     Prorata,
-    /// First come, first served: the earliest usage gets the first tiers or the free units. Ties are ordered by account
-    /// id. Requires `sum` or `count` meters with daily or finer buckets.
+    /// When accounts share tiers or free units, they are assigned in time order: the earliest usage gets the first
+    /// tiers or the free units. Usage in the same time bucket is ordered by account id. Requires `sum` or `count`
+    /// meters with daily or finer buckets.
     Sequence,
 }
 

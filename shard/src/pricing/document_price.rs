@@ -63,10 +63,10 @@ pub struct PriceDocument {
     /// Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub per_record: Option<String>,
-    /// The minimum charge for each pool (by default, one payer's usage of one SKU). The minimum applies only if there
-    /// is usage or a subscription to the SKU, and `per_record` fees count towards it. A shortfall is billed as a
+    /// The minimum charge for each pool (by default, one payer's usage of one SKU). The minimum applies only if the SKU
+    /// has usage or a subscription. Any `per_record` fees count towards the minimum. A shortfall is billed as a
     /// separate true-up line. The true-up is divided among accounts in proportion to their billable quantity. If all
-    /// usage was free, their total quantity is used instead. Default: no minimum.
+    /// usage was free, the true-up is divided in proportion to their free usage instead. Default: no minimum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<String>,
     /// The maximum charge for each pool (by default, one payer's usage of one SKU), including `per_record` fees. The
@@ -75,36 +75,38 @@ pub struct PriceDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum: Option<String>,
     /// How the price's `minimum` and `maximum` are prorated when a subscription to the SKU covers only part of the
-    /// billing cycle. If several subscriptions share the limits, the time covered by any of them counts. Without a
-    /// subscription, the limits are not prorated. Default: `none`.
+    /// billing cycle. If one minimum or maximum applies to several subscriptions, it is prorated by the time in which
+    /// at least one of them is active. Without a subscription, the minimum and maximum apply in full. Default: `none`.
     #[serde(default = "whole", skip_serializing_if = "is_whole")]
     pub prorate_limits: Prorate,
-    /// If true, the flat fee of the first tier is charged even if there are no billable units. The fee is then charged
-    /// in two more cases: when all usage is free, and when there is a usage record or a subscription but the total
-    /// quantity is zero. In the second case, the fee is charged to the subscribing account, or to the payer if there is
-    /// no subscription. Default: false.
+    /// If true, the flat fee of the first tier is charged even if there are no billable units. This covers two cases.
+    /// In the first case, there is usage, but all of it is free. In the second case, the total quantity is zero, but
+    /// the SKU has a usage record or a subscription. With a total of zero, the fee is charged to the account that
+    /// subscribes to the SKU, or to the payer if no account does. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub flat_when_zero: bool,
-    /// Scheduled changes to the rate or tiers, oldest first. Requires `sum` or `count` meters with daily or finer
-    /// buckets. A change does not reset the quantity accumulated in the cycle, and free units go to the earliest usage.
-    /// With the `graduated` and `package` models, usage after a change continues from the quantity already reached, at
-    /// the new prices. A flat fee or a started block is therefore never charged twice. With the `volume` and
-    /// `stairstep` models, the whole cycle's quantity is priced at both the old and the new prices, and the results are
-    /// weighted by usage. For example, if 30% of the usage came before the change, the charge is 30% of the old result
-    /// plus 70% of the new result.
+    /// Changes to the price's rate or tiers that take effect on a given day, even in the middle of a billing cycle.
+    /// List the oldest change first. Requires `sum` or `count` meters with daily or finer buckets. A change does not
+    /// reset the quantity accumulated in the cycle, and free units go to the earliest usage. With the `graduated` and
+    /// `package` models, usage after a change continues from the quantity already reached, at the new prices. A flat
+    /// fee or a partly used block is therefore never charged twice. With the `volume` and `stairstep` models, the whole
+    /// cycle's quantity is priced at both the old and the new prices, and the results are weighted by usage. For
+    /// example, if 30% of the usage came before the change, the charge is 30% of the old result plus 70% of the new
+    /// result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeDocument>,
     /// Whether each unit of a gauge, such as a seat, is charged only for the part of the billing cycle in which it
     /// existed. Only for the `graduated` model on `time_weighted` meters. Default: `none`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: PriceProrate,
-    /// The meters whose usage determines the tier. If set, the quantity being priced does not determine the tier. With
-    /// several meters, the highest tier reached applies. The entries in `tiers` must then have no `up_to`. Only for the
+    /// The meters whose usage selects the price's tier, in place of the quantity being priced. For example, the number
+    /// of seats can select the rate for storage. With several meters, the highest tier that any of them reaches
+    /// applies. If you set `reached_by`, put the tier boundaries here and omit `up_to` from `tiers`. Only for the
     /// `volume` and `stairstep` models.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reached_by: Vec<ReachedByDocument>,
-    /// If true, the amount is paid to the customer instead of charged. The price's bill lines and their rates are
-    /// negative. Default: false.
+    /// If true, the amount that this price computes is paid to the customer instead of charged. The price's bill lines
+    /// and their rates are negative. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub payout: bool,
 }
@@ -117,13 +119,13 @@ pub enum PriceProrate {
     /// The tiers apply to the meter's quantity for the whole billing cycle.
     #[default]
     None,
-    /// The tiers apply to the gauge's current value, such as the number of seats, throughout the billing cycle. New
-    /// units fill the lowest tier that has room, and units are removed from the highest tier first. Each unit is
-    /// charged its tier's rate, prorated by how long the unit existed. A tier's flat fee is charged in full if the
-    /// gauge reaches that tier at any time. Changes with the same timestamp are netted first. With `level.records:
-    /// share`, units fill the tiers in the order in which they were added, and each unit is charged for the fraction of
-    /// the cycle given in its record. The price cannot use `block`, `cap` or free units, but its first tier can have a
-    /// rate of 0.
+    /// Each unit of a gauge, such as a seat, is charged its tier's rate, prorated by how long the unit existed. For
+    /// example, if the first 10 seats cost 30 and further seats cost 20, an 11th seat added halfway through the billing
+    /// cycle costs 10. New units fill the lowest tier that has room, and units are removed from the highest tier first.
+    /// Additions and removals with the same timestamp are combined into one change. A tier's flat fee is charged in
+    /// full if the gauge reaches that tier at any time. If the meter has `level.records: share`, units fill the tiers
+    /// in the order in which they were added. Each unit is then charged for the fraction of the cycle in its record's
+    /// `amount`. The price cannot use `block`, `cap` or free units, but its first tier can have a rate of 0.
     Ladder,
 }
 
@@ -142,10 +144,11 @@ pub struct ChangeDocument {
     pub tiers: Vec<TierDocument>,
 }
 
-/// Free usage and charge limits that apply to individual usage records, such as card transactions. Records are
-/// processed in order of time, then id, then account. A record that has a sequence number instead of an id is sorted as
-/// `producer/number`. A record that is fully covered by free usage costs nothing. If a record is partly covered, the
-/// rest is charged at the rate or percentage, plus the whole `per_record` fee.
+/// Free usage and charge limits that apply to individual usage records, such as card transactions. Free usage goes to
+/// the earliest records. Records with the same time are ordered by id, and then by account. For this ordering, a record
+/// that has a sequence number instead of an id gets the id `<producer>/<sequence number>`. A record that is fully
+/// covered by free usage costs nothing. If a record is partly covered, the rest is charged at the rate or percentage,
+/// plus the whole `per_record` fee.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -153,8 +156,9 @@ pub struct RecordsDocument {
     /// The number of free records in each pool. The earliest records are free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free: Option<u64>,
-    /// The total quantity that is free, summed over the earliest records. If a number of free records (`free`) is also
-    /// set, free usage ends as soon as either limit is reached.
+    /// The total quantity that is free, starting with the earliest usage records. For example, with `150`, a first
+    /// payment of 100 is free, and so is 50 of the next payment. If a number of free records (`free`) is also set, free
+    /// usage ends as soon as either limit is reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_amount: Option<String>,
     /// The minimum charge for a record that is not fully free, including the `per_record` fee.
@@ -165,15 +169,17 @@ pub struct RecordsDocument {
     pub maximum: Option<String>,
 }
 
-/// A meter whose usage in the billing cycle determines the tier of a price. The usage is totalled for each account,
-/// billing group, payer or customer, as set in the price's `pool.split_by`.
+/// A meter whose usage in the billing cycle selects the tier of a price. For example, a meter of seats can select the
+/// rate for storage. The meter's usage is totalled for each account, billing group, payer or customer, as set in the
+/// price's `pool.split_by`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReachedByDocument {
     /// The id of the meter.
     pub meter: String,
-    /// The upper bound of every tier except the last, in ascending order and in the meter's own unit.
+    /// The amounts of this meter's usage at which the price's tiers end, in ascending order and in the meter's unit.
+    /// Give one value for every tier except the last. For example, `[10, 50]` defines three tiers.
     pub up_to: Vec<String>,
 }
 
@@ -210,19 +216,20 @@ pub struct TierDocument {
     /// `reached_by`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_to: Option<String>,
-    /// The price of one unit, or of one started block if `block` is set. Default: 0, for a tier that has only a flat
-    /// fee.
+    /// The price of one unit in this tier. If `block` is set, this is the price of one block of units, and a partial
+    /// block is charged as a whole block. Default: 0, for a tier that has only a flat fee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// The percentage to charge on the part of the amount that falls in this tier, from 0 to 10,000. The
-    /// `graduated_percentage` model uses this field instead of `rate`.
+    /// The percentage to charge on the part of the metered amount of money that falls in this tier, from 0 to 10,000.
+    /// The `graduated_percentage` model uses this field instead of `rate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<String>,
     /// A flat fee that is charged once, in full, when the quantity reaches this tier. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flat: Option<String>,
-    /// The number of units in a block. If set, each started block of the tier's units costs `rate`. Under the `volume`
-    /// model, blocks are counted over the whole quantity.
+    /// The number of units in a block, if the tier sells units in whole blocks. Each block costs `rate`, and a partial
+    /// block is charged in full. For example, with `block: 100`, 250 units cost 3 times `rate`. With `model: volume`,
+    /// the whole quantity is divided into blocks, not only the units in this tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<String>,
     /// The maximum charge for this tier, including its flat fee. Default: no cap.

@@ -15,8 +15,8 @@ pub const SIZES_MAX: usize = 16;
 const TIME_BITS: u16 = 10;
 
 /// Rules that adjust each record before it is counted. A `sum` meter supports all the rules, and a `count` meter
-/// supports only `sizes`. All quantities are in the meter's unit. A record with a quantity of zero stays zero. A
-/// negative quantity is adjusted like the same positive quantity, and then subtracted.
+/// supports only `sizes`. All quantities are in the meter's unit. A quantity of zero is not adjusted. A negative
+/// quantity is adjusted by its absolute value. For example, with `minimum: 60`, a quantity of -10 counts as -60.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -24,8 +24,8 @@ pub struct EachRecordDocument {
     /// The minimum quantity of a record. A smaller record counts as this quantity. Default: no minimum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<String>,
-    /// The billing increment. The part of a record above the minimum is rounded up to a multiple of this quantity.
-    /// Default: no rounding.
+    /// The billing increment. The part of a record's quantity above `minimum` is rounded up to a multiple of `step`.
+    /// For example, with `minimum: 60` and `step: 10`, a call of 73 seconds counts as 80. Default: no rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// Up to 16 size classes, smallest first. The last class must not have `up_to`. Each usage record is assigned a

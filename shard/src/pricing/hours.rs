@@ -76,7 +76,7 @@ impl WeekHours {
             problems.error(
                 path,
                 format!("the `hours` of SKU {sku} exclude the whole week"),
-                "leave at least one time window in which the SKU applies",
+                "leave at least one time window in `match.hours`, so that the SKU applies at some time of the week",
             );
         }
         WeekHours { weeks: clock.offsets.iter().map(|(from, ahead)| (*from, moved(&local, *ahead))).collect() }

@@ -77,7 +77,8 @@ impl Catalogue {
                      customers must have the same meters",
                     meter.id
                 ),
-                "first add the meter, without a SKU, in a catalogue version that has no `not_for`",
+                "add the meter in two steps: first apply a catalogue version that has the meter but no SKU for it \
+                 and no `not_for`, then apply this version",
             );
         }
 

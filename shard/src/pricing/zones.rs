@@ -47,7 +47,8 @@ pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPa
             problems.error(
                 &path.key("id"),
                 message,
-                "use the offset directly in `match.hours`, or give the zone a name",
+                "remove the entry from `zones` and use the offset directly in `match.hours`, or give the zone a name \
+                 as its `id`",
             );
         }
         let clock = clock(document, effective, &path.key("offsets"), problems);
@@ -72,7 +73,11 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
         let from = own.from;
         if from.0 % QUARTER != 0 {
             let message = format!("zone {id} changes its offset at {from}, which is not on a quarter hour");
-            problems.error(&path.key("from"), message, "use a time at 00, 15, 30 or 45 minutes past the hour");
+            problems.error(
+                &path.key("from"),
+                message,
+                "set `from` to a time at 00, 15, 30 or 45 minutes past the hour",
+            );
         }
         let starts = effective.start();
         if index == 0 && from > starts {
@@ -97,7 +102,7 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
         let quarters = offset(&own.offset).unwrap_or_else(|| {
             let message =
                 format!("offset '{}' of zone {id} must be a multiple of 15 minutes from -12:00 to +14:00", own.offset);
-            problems.error(&path.key("offset"), message, "use a value such as Z, +01:00 or +05:30");
+            problems.error(&path.key("offset"), message, "write the UTC offset in a form such as Z, +01:00 or +05:30");
             0
         });
         offsets.push((if index == 0 { Timestamp(i64::MIN) } else { from }, quarters));

@@ -251,8 +251,9 @@ impl SideTable {
             return Ok(());
         }
         let detail = format!(
-            "this customer's data partition (slot) has reached its limit of {lots_max} stored totals for time buckets \
-             and late usage; use a meter with a longer `bucket`, or close the billing cycles that have ended"
+            "this customer's data partition (slot) has reached its limit of {lots_max} stored usage \
+             totals (each hour, day or other time bucket has its own total, and so does late usage); use a meter \
+             with a longer `bucket`, or close the billing cycles that have ended"
         );
         Err(Refusal::new(Reason::LimitReached, detail))
     }
@@ -342,8 +343,9 @@ pub fn raise(value: i128, quantity: i128, ceiling: i128) -> Result<i128, Refusal
 #[cold]
 fn too_large(quantity: i128, ceiling: i128) -> Refusal {
     let detail = format!(
-        "the usage total would be too large to bill exactly: adding {quantity} would take it past the limit of \
-         {ceiling} (both numbers are in the meter's smallest decimal step); check the quantity's unit"
+        "the usage total would be too large to bill exactly: adding {quantity} would take it past \
+         the limit of {ceiling} (both numbers omit the decimal point, so 1.5 on a meter with `scale: 3` appears as \
+         1500); check the quantity's unit"
     );
     Refusal::new(Reason::QuantityTooLarge, detail)
 }

@@ -105,15 +105,16 @@ impl ObservationTable {
         let known = if join == Join::Collect { self.get(key).map_or(0, Observation::len) } else { 0 };
         if known >= AT_ONCE_MAX {
             let detail = format!(
-                "this account already has {known} records of this usage with the same timestamp, and the limit is \
-                 {AT_ONCE_MAX}; give the records distinct timestamps"
+                "this account already has {known} records of the same kind of usage with the same timestamp, \
+                 and the limit is {AT_ONCE_MAX}; give the records distinct timestamps"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         if self.len >= OBSERVATIONS_MAX && (join == Join::Collect || self.get(key).is_none()) {
             let detail = format!(
-                "this customer's data partition (slot) has reached its limit of {OBSERVATIONS_MAX} individually stored \
-                 values; use fewer meters that store individual values, such as gauges and unique counts"
+                "this customer's data partition (slot) has reached its limit of {OBSERVATIONS_MAX} \
+                 individually stored values; gauges and unique counts store such values, so use fewer of those \
+                 meters"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }

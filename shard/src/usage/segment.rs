@@ -333,7 +333,7 @@ impl<'a> Reader<'a> {
         usize::try_from(count)
             .ok()
             .filter(|count| *count <= max)
-            .ok_or_else(|| malformed(&format!("it has {count} {what}, but the limit is {max}")))
+            .ok_or_else(|| malformed(&format!("the encoded data has {count} {what}, but the limit is {max}")))
     }
 
     fn text(&mut self, strings: &[&'a str]) -> Result<&'a str, Refusal> {
@@ -349,7 +349,8 @@ impl<'a> Reader<'a> {
         let unit = self.byte()?;
         if flags > 0b1111 || unit > 9 {
             return Err(malformed(
-                "a segment (group of records) has unknown flags, or its time unit is longer than one second",
+                "the header of a segment (group of records) has unknown flags, or a timestamp resolution coarser \
+                 than one second",
             ));
         }
         let slot = self.varint()?;
@@ -380,7 +381,7 @@ impl<'a> Reader<'a> {
         {
             if column.width > max {
                 return Err(malformed(&format!(
-                    "its {name} column is {} bytes wide, but the limit is {max}",
+                    "a segment's {name} column is {} bytes wide, but the limit is {max}",
                     column.width
                 )));
             }
@@ -420,7 +421,8 @@ impl<'a> Reader<'a> {
         let has_previous = flags & 0b100 != 0;
         if flags & 0b11 != 0 && has_previous {
             return Err(malformed(
-                "a segment (group of records) has a previous sequence number, but is not in sequenced mode",
+                "a segment (group of records) gives the sequence number of a preceding record, which is allowed only \
+                 if its records are sent in sequence order",
             ));
         }
         if flags & 0b11 == 1 {
@@ -438,8 +440,8 @@ impl<'a> Reader<'a> {
                         let previous = first.checked_sub(distance).filter(|_| distance > 0);
                         Some(previous.ok_or_else(|| {
                             malformed(
-                                "in a segment (group of records), the previous sequence number must be lower than the \
-                                 first record's number",
+                                "in a segment (group of records), the sequence number that the header gives for the \
+                                 preceding record must be lower than that of the segment's first record",
                             )
                         })?)
                     }
@@ -466,14 +468,18 @@ impl<'a> Reader<'a> {
         let count = usize::from(self.byte()?);
         if count > ATTRIBUTES_MAX {
             return Err(malformed(&format!(
-                "a series definition has {count} attributes, but the limit is {ATTRIBUTES_MAX}"
+                "a series definition (the account, service and attributes that records share) has {count} \
+                 attributes, but the limit is {ATTRIBUTES_MAX}"
             )));
         }
         let mut attributes: Vec<(&str, &str)> = Vec::with_capacity(count);
         for _ in 0..count {
             let (key, value) = (self.text(strings)?, self.text(strings)?);
             if attributes.last().is_some_and(|(last, _)| *last >= key) {
-                return Err(malformed("the attributes of a series definition are not sorted by key"));
+                return Err(malformed(
+                    "the attributes of a series definition (the account, service and attributes that records share) \
+                     are not sorted by key",
+                ));
             }
             attributes.push((key, value));
         }
@@ -508,7 +514,8 @@ impl Segment<'_> {
         }
         if !self.step.is_absent() && self.step.get(0) != 0 {
             return Err(malformed(
-                "the sequence number increment must be 0 for the first record of a segment (group of records)",
+                "the first record of a segment (group of records) must use the segment's starting sequence number, \
+                 so its `step` column must be 0",
             ));
         }
         let last = u128::from(first) + u128::from(self.records - 1) + self.step.sum(self.records as usize);

@@ -471,6 +471,6 @@ mod tests {
             BilledRoot { postings: (0..payers).map(posting).collect(), ..failed(&task, String::new()).billed }
         };
         assert_eq!(check_size(&billed(50_000)), Ok(()));
-        assert!(check_size(&billed(120_000)).unwrap_err().contains("120000 balances"));
+        assert!(check_size(&billed(120_000)).unwrap_err().contains("120000 running totals"));
     }
 }

@@ -424,7 +424,10 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
         currency("EUR", "USD", good.clone()),
         &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; set `from: USD`"],
     );
-    one(currency("USD", "USD", good.clone()), &["clauses[0].to: clause c converts USD to itself; remove the clause"]);
+    one(
+        currency("USD", "USD", good.clone()),
+        &["clauses[0].to: clause c converts USD to itself; remove the currency clause"],
+    );
 
     // Rates cover the first cycle, are positive and follow each other by date.
     one(
@@ -493,7 +496,7 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     check(
         rules(json!([{"id": "x", "markup": "-1"}, {"id": "x", "scope": s3, "discount": "101"}])),
         &[
-            "pro_forma[0].rules[0].markup: markup -1 is outside the range 0 to 1000; write 10 to add 10 percent",
+            "pro_forma[0].rules[0].markup: markup -1 is outside the range 0 to 1000; `markup` is a percentage, so write 10",
             "pro_forma[0].rules[1].id: id x is used twice in billing group red; give each rule and line a unique id",
             "pro_forma[0].rules[1].discount: percent 101 is above 100",
         ],
@@ -592,7 +595,7 @@ fn ladders_of_a_contract_year_are_checked() {
     one(
         json!({"tiers": tiers, "period": "contract_year", "until": "2045-01"}),
         &["clauses[0].until: clause c exceeds the limit of 20 contract years: `until` is 2045-01, but must be \
-             2044-09 or earlier; end"],
+             2044-09 or earlier; set an earlier `until`"],
     );
     one(
         json!({"rate": "1", "period": "contract_year"}),

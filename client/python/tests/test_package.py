@@ -1,5 +1,6 @@
 """What needs no node: the shared vectors, the generated file, and the buffer against a scripted transport."""
 
+import enum
 import json
 import sys
 import tempfile
@@ -59,6 +60,67 @@ def client(script, **settings):
     reckoner = Reckoner("http://127.0.0.1:1", "jwt", **settings)
     reckoner._transport = script
     return reckoner
+
+
+class Meter(str, enum.Enum):
+    CALLS = "calls"
+
+
+def sent(*arguments, **named):
+    script = Script(200)
+    with client(script) as reckoner:
+        reckoner.record(*arguments, **named)
+    return script.bodies[0][0]
+
+
+def requested(call):
+    """The target and the body of an API call."""
+    reckoner = client(mock.Mock(**{"call.side_effect": InterruptedError}))
+    try:
+        call(reckoner)
+    except InterruptedError:
+        return reckoner._transport.call.call_args.args[1:3]
+
+
+class Arguments(unittest.TestCase):
+    def test_records_have_the_data_of_the_vectors(self):
+        for row in VECTORS["records"]:
+            self.assertEqual(sent("m", "a", row["quantity"], **row["options"])["data"], row["data"])
+
+    def test_attributes_are_keywords_or_a_mapping_or_both(self):
+        attributes = {"model": "large", "tier": "gold"}
+        with self.assertNoLogs("reckoner"):
+            event = sent("m", "a", model="large", zone="b", attributes=attributes)
+        self.assertEqual(event["data"], {"model": "large", "tier": "gold", "zone": "b"})
+        self.assertEqual(attributes, {"model": "large", "tier": "gold"})
+        self.assertEqual(sent("m", "a", attributes="few")["data"], {"attributes": "few"})
+
+    def test_an_attribute_replaces_no_argument_and_says_so(self):
+        with self.assertLogs("reckoner") as logs:
+            event = sent("m", "a", 1, model="small", attributes={"model": "large", "quantity": 9, "amount": "5"})
+        self.assertEqual(event["data"], {"quantity": "1", "model": "small"})
+        self.assertEqual([line.split("'")[1] for line in logs.output], ["model", "quantity", "amount"])
+
+    def test_each_ignored_field_is_logged(self):
+        verdicts = [{"index": at, "verdict": "accepted", "ignored": [name]} for at, name in enumerate("xxy")]
+        script = mock.Mock(**{"once.return_value": (200, {"counts": {}, "events": verdicts}, None)})
+        with self.assertLogs("reckoner") as logs, mock.patch("reckoner.buffer.BATCH_AGE", 60), client(script) as reckoner:
+            for name in "xxy":
+                reckoner.record("m", "a", **{name: 1})
+        self.assertEqual({own.getMessage() for own in logs.records}, {f"meter m ignores these fields: {name}" for name in "xy"})
+
+    def test_an_enum_member_is_sent_as_its_value(self):
+        event = sent(Meter.CALLS, Meter.CALLS, kind=Meter.CALLS)
+        self.assertEqual((event["type"], event["subject"], event["data"]), ("calls", "calls", {"kind": "calls"}))
+        self.assertEqual(requested(lambda own: own.api.bills_list(Meter.CALLS))[0], "/v1/customers/calls/bills")
+
+    def test_a_flag_in_a_query_is_lower_case(self):
+        target, _ = requested(lambda own: own.api.documents_show_documents("a", as_billed=True))
+        self.assertEqual(target, "/v1/customers/a/documents?as_billed=true")
+
+    def test_one_account_is_not_split_into_letters(self):
+        _, body = requested(lambda own: own.signup("a", catalogue="c", accounts="web"))
+        self.assertEqual(json.loads(body)["accounts"], [{"id": "web"}])
 
 
 class Records(unittest.TestCase):

@@ -2,6 +2,7 @@
 
 import collections
 import fcntl
+import functools
 import json
 import logging
 import os
@@ -201,15 +202,23 @@ class Buffer:
     def _tell(self, batch: Batch, verdict: dict):
         event = json.loads(batch.lines[verdict["index"]])
         if verdict["verdict"] != "refused":
-            if time.monotonic() - self._logged >= LOG_INTERVAL:
-                self._logged = time.monotonic()
-                log.warning("meter %s ignores these fields: %s", event["type"], ", ".join(verdict["ignored"]))
+            warn_rarely(f"meter {event['type']} ignores these fields: {', '.join(verdict['ignored'])}")
             return
         refusal = Refusal(event, verdict["reason"], verdict["detail"])
         try:
             (batch.callbacks[verdict["index"]] or self._on_refused or _warn)(refusal)
         except Exception:
             log.exception("the on_refused callback raised an exception for %s", refusal)
+
+
+def warn_rarely(message: str):
+    """Logs each message once a minute, so that a frequent warning hides no other."""
+    _warn_once(message, time.monotonic() // LOG_INTERVAL)
+
+
+@functools.lru_cache(maxsize=1_000)
+def _warn_once(message: str, _interval: float):
+    log.warning("%s", message)
 
 
 def _warn(refusal: Refusal):

@@ -6,7 +6,7 @@ import json
 import os
 import threading
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from decimal import Decimal
@@ -14,16 +14,19 @@ from pathlib import Path
 from urllib.parse import quote, urlencode
 
 from ._api import AllowanceRow, Api, BillDetail, BillSummary, UsageWindow
-from .buffer import Buffer, log
+from .buffer import Buffer, log, warn_rarely
 from .errors import Refusal, Unavailable
 from .transport import Transport
-from .values import encode, exact, instant
+from .values import encode, exact, instant, spell
 
 # Seconds that the buffer gets when its process ends.
 EXIT_PATIENCE = 10
 
 # Bytes of one event; a larger one could hold its whole batch up.
 EVENT_BYTES_MAX = 64 << 10
+
+# The members of an event's `data` that are not attributes.
+FIELDS = ("quantity", "operation", "region", "end", "amount", "corrects")
 
 OnRefused = Callable[[Refusal], None]
 
@@ -74,15 +77,19 @@ class Reckoner:
         on_refused: OnRefused | None = None,
         **data,
     ) -> str:
-        """Queue a usage record and return its id. `data`: operation, region, end, amount, corrects, attributes."""
+        """Queue a usage record and return its id.
+
+        `data` takes operation, region, end, amount, corrects and the meter's attributes. Pass an attribute as a keyword,
+        as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`.
+        """
         event = {
             "specversion": "1.0",
             "id": uuid.uuid4().hex if id is None else str(id),
             "source": self._producer,
-            "type": str(meter),
-            "subject": str(account),
+            "type": spell(meter),
+            "subject": spell(account),
             "time": instant(time or datetime.now(timezone.utc)),
-            "data": encode({**data, "quantity": None if quantity is None else exact(quantity)}),
+            "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else exact(quantity)}),
         }
         line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()
         if len(line) > EVENT_BYTES_MAX:
@@ -113,6 +120,7 @@ class Reckoner:
     def signup(self, customer: str, *, catalogue: str, accounts: list[str] | None = None, **fields) -> "Customer":
         """Create or update a customer. `fields` are those of a Hierarchy document; omitted fields keep their values."""
         if accounts is not None:
+            accounts = [accounts] if isinstance(accounts, (str, dict)) else accounts
             fields["accounts"] = [{"id": own} if isinstance(own, str) else own for own in accounts]
         answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, **fields})
         if answer.verdict == "running" and self.api.documents_job(answer.job).state != "done":
@@ -133,8 +141,9 @@ class Reckoner:
             return self._buffer
 
     def _call(self, verb, template, path, query, body=None, kind="application/json"):
-        target = template.format(**{name: quote(str(value), safe="") for name, value in path.items()})
-        target += "?" * bool(encode(query)) + urlencode(encode(query), doseq=True)
+        target = template.format(**{name: quote(spell(value), safe="") for name, value in path.items()})
+        query = {name: spell(own) if isinstance(own, bool) else own for name, own in encode(query).items()}
+        target += "?" * bool(query) + urlencode(query, doseq=True)
         if isinstance(body, str):
             kind = kind.replace("application/json", "application/yaml")
         elif body is not None:
@@ -144,6 +153,20 @@ class Reckoner:
         if template.endswith("/layout") and '"id"' not in body:
             headers["idempotency-key"] = uuid.uuid4().hex
         return self._transport.call(verb, target, body and body.encode(), headers, self._patience)
+
+
+def _event_data(meter: str, data: dict) -> dict:
+    """The `data` of an event. The node reads attributes beside the fields, and ignores a nested object."""
+    attributes = encode(dict(data.pop("attributes"))) if isinstance(data.get("attributes"), Mapping) else {}
+    data = encode(data)
+    for name, value in attributes.items():
+        # These are warnings because such calls have always been accepted, and an exception would lose the usage.
+        if name in FIELDS:
+            if data.get(name) != value:
+                warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because it names a field; pass {name}= instead")
+        elif data.setdefault(name, value) != value:
+            warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because the keyword {name}= has another value")
+    return {name: spell(own) if isinstance(own, bool) and name not in FIELDS else own for name, own in data.items()}
 
 
 @dataclass(frozen=True)
@@ -176,7 +199,7 @@ class Customer:
         return self._api.bills_allowance(self.id, sku=sku).allowances
 
     def usage(self, meter: str, **query) -> list[UsageWindow]:
-        """Return the usage of a meter. `query` accepts from_, to, window, zone, group_by and filters."""
+        """Return the usage of a meter. `query` accepts from_, to, window, zone, group_by, and filters such as region."""
         return self._api.bills_query_usage(self.id, meter=meter, **query).rows
 
     def bills(self) -> list[BillSummary]:

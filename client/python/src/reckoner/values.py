@@ -1,6 +1,7 @@
 """Numbers and instants on their way in and out. No number passes through a float."""
 
 import dataclasses
+import enum
 import functools
 import re
 import types
@@ -38,8 +39,17 @@ def parse_instant(text: str) -> datetime:
     return datetime.fromisoformat(text.replace("Z", "+00:00"))
 
 
+def spell(value) -> str:
+    """A name or a parameter as the API spells it. `str` alone gives "True", and "Meter.CALLS" for an enum member."""
+    if isinstance(value, enum.Enum) and isinstance(value.value, str):
+        return value.value
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
 def encode(value):
     """A value as JSON has it."""
+    if isinstance(value, enum.Enum):
+        return encode(value.value)
     if isinstance(value, (float, Decimal)):
         return exact(value)
     if isinstance(value, date):

@@ -1,0 +1,172 @@
+// The client. It sends usage in the background, and all other calls return promises.
+
+import { randomUUID } from "node:crypto";
+
+import { Api } from "./api.js";
+import { Customer } from "./customer.js";
+import { Unavailable } from "./errors.js";
+import { Log, type Logger } from "./log.js";
+import { Queue, type QueueSettings } from "./queue.js";
+import { entryOf, type OnRefused, type RecordArguments } from "./record.js";
+import { Spool } from "./spool.js";
+import { Transport } from "./transport.js";
+import { entriesOf, spell, toJson, type ApiRequest } from "./values.js";
+
+/** How long the buffer may take to drain when the client is closed or its process ends. */
+const EXIT_PATIENCE_MS = 10_000;
+
+export interface Settings {
+  /** One or more addresses, in an array or separated by commas. The default is RECKONER_URL or RECKONER_ENDPOINT. */
+  url?: string | string[];
+  /** The default is RECKONER_TOKEN, or the token in RECKONER_AUTH, which `reckoner env` sets. */
+  token?: string;
+  /** Record ids must be unique within a producer. The default is "typescript". */
+  producer?: string;
+  /** Receives rejected records. Without a callback, they are logged. */
+  onRefused?: OnRefused;
+  /** A directory that keeps unacknowledged records through a crash. */
+  spool?: string;
+  /** The most records that may wait for their verdicts. The default is 100,000. */
+  buffer?: number;
+  /** How long API calls are retried. The default is 30,000. Usage records are retried without a limit. */
+  patienceMs?: number;
+  /** The default is `console`. */
+  logger?: Logger;
+}
+
+/** The fields of a Hierarchy document. */
+export interface SignupOptions {
+  catalogue: string;
+  accounts?: (string | object)[];
+  [field: string]: unknown;
+}
+
+/** A connection to a cluster. */
+export class Reckoner {
+  /** Every call of /v1 that has one JSON response. */
+  readonly api: Api;
+
+  readonly #producer: string;
+  readonly #patienceMs: number;
+  readonly #settings: QueueSettings;
+  #queue: Queue | undefined;
+
+  constructor(settings: Settings = {}) {
+    const { url, token, producer, onRefused, spool, buffer = 100_000, patienceMs, logger, ...others } = settings;
+    const [unknown] = Object.keys(others);
+    if (unknown) throw new TypeError(`"${unknown}" is not a setting; pass an object such as { url, token, producer }`);
+    if (!(buffer >= 1)) throw new RangeError("buffer must be at least 1");
+
+    const { env } = process;
+    const addresses = url || env.RECKONER_URL || env.RECKONER_ENDPOINT || "http://127.0.0.1:7400";
+    const urls = typeof addresses === "string" ? addresses.split(",").map((own) => own.trim()) : addresses;
+    const bearer = token || env.RECKONER_TOKEN || env.RECKONER_AUTH?.split(" ").at(-1);
+    if (!bearer) throw new TypeError('no API token was provided; set RECKONER_TOKEN, or run: eval "$(reckoner env)"');
+
+    this.#producer = producer ?? "typescript";
+    this.#patienceMs = patienceMs ?? 30_000;
+    this.#settings = {
+      transport: new Transport(urls, bearer.trim(), env.RECKONER_CA),
+      log: new Log(logger ?? console),
+      recordsMax: buffer,
+      spool: spool ? new Spool(spool) : undefined,
+      onRefused,
+    };
+    this.api = new Api((request) => this.#call(request));
+    if (spool) this.#ownQueue();
+  }
+
+  /** Queues a usage record and returns its id. Throws `BufferFull` if the buffer has no room. */
+  record(...record: RecordArguments): string {
+    const entry = entryOf(this.#producer, ...record);
+    this.#ownQueue().add(entry);
+    return entry.id;
+  }
+
+  /** Like `record`, but waits for room in the buffer. The record is queued when the promise resolves. */
+  async recordOrWait(...record: RecordArguments): Promise<string> {
+    const entry = entryOf(this.#producer, ...record);
+    await this.#ownQueue().addOrWait(entry);
+    return entry.id;
+  }
+
+  /** Waits until all queued records are acknowledged. Throws after `timeoutMs`; the records stay queued. */
+  async flush({ timeoutMs = Infinity }: { timeoutMs?: number } = {}): Promise<void> {
+    const queue = this.#ownQueue();
+    const missing = await queue.flush(timeoutMs);
+    if (missing) {
+      throw new Unavailable(503, "UNAVAILABLE", `${missing} records are not yet acknowledged: ${queue.failure}`);
+    }
+  }
+
+  /** Flushes for up to `timeoutMs`, then stops sending and logs how many records are left. */
+  async close({ timeoutMs = EXIT_PATIENCE_MS }: { timeoutMs?: number } = {}): Promise<void> {
+    const queue = this.#queue;
+    if (!queue) return;
+    const deadline = performance.now() + timeoutMs;
+    // Callbacks and waiting callers can add records during a flush.
+    while (queue.length && this.#queue === queue && performance.now() < deadline) {
+      await queue.flush(deadline - performance.now());
+    }
+    if (this.#queue === queue) this.#queue = undefined;
+    running.delete(queue);
+    queue.stop();
+  }
+
+  /** Returns a handle for a customer, without calling the cluster. */
+  customer(customer: string): Customer {
+    return new Customer(this.api, customer);
+  }
+
+  /** Creates or updates a customer. Omitted fields keep their values. */
+  async signup(customer: string, options: SignupOptions): Promise<Customer> {
+    const accounts = options.accounts?.map((own) => (typeof own === "string" ? { id: own } : own));
+    const { verdict, job } = await this.api.documentsPutCustomer(customer, { ...options, accounts });
+    if (verdict === "running" && (await this.api.documentsJob(job)).state !== "done") {
+      throw new Unavailable(202, "OUTCOME_UNKNOWN", `job ${job} has not finished yet; call signup() again`);
+    }
+    return this.customer(customer);
+  }
+
+  #ownQueue(): Queue {
+    if (!this.#queue) {
+      this.#queue = new Queue(this.#settings);
+      running.set(this.#queue, this);
+      watchExit();
+    }
+    return this.#queue;
+  }
+
+  async #call<Reply>({ verb, path, query = {}, body, mediaType = "application/json" }: ApiRequest): Promise<Reply> {
+    const parameters = new URLSearchParams();
+    for (const [name, values] of entriesOf(query)) {
+      for (const value of [values].flat()) parameters.append(name, spell(value));
+    }
+    const headers: Record<string, string> = {};
+    let text: string | undefined;
+    if (typeof body === "string") {
+      text = body;
+      headers["content-type"] = mediaType.replace("application/json", "application/yaml");
+    } else if (body) {
+      text = [body].flat().map(toJson).join("\n");
+      headers["content-type"] = mediaType;
+    }
+    // A retried layout change would be carried out twice, unless the request has an id.
+    if (path === "/v1/cluster/layout" && !(body as { id?: string }).id) headers["idempotency-key"] = randomUUID();
+
+    const request = { verb, path: parameters.size ? `${path}?${parameters}` : path, headers, body: text };
+    return (await this.#settings.transport.call(request, this.#patienceMs)) as Reply;
+  }
+}
+
+/** The queues of this process that have not been stopped, with their clients. */
+const running = new Map<Queue, Reckoner>();
+let isExitWatched = false;
+
+function watchExit(): void {
+  if (isExitWatched) return;
+  isExitWatched = true;
+  process.on("beforeExit", () => running.forEach((client) => void client.close()));
+  // Nothing can be sent after `process.exit` or an uncaught exception, but the loss is logged.
+  process.on("exit", () => running.forEach((_, queue) => queue.stop()));
+}

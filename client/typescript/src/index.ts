@@ -1,0 +1,10 @@
+// Send usage to Reckoner, and read estimates and bills.
+
+export type * from "./api.js";
+export { Reckoner, type Settings, type SignupOptions } from "./client.js";
+export { Customer, Estimate } from "./customer.js";
+export { BufferFull, InvalidWebhook, ReckonerError, Unavailable } from "./errors.js";
+export type { Logger } from "./log.js";
+export type { OnRefused, RecordOptions, Refusal, UsageEvent } from "./record.js";
+export type { Decimal, Documents, Instant, Int64, Quantity } from "./values.js";
+export { verifyWebhook, type Webhook, type WebhookHeaders } from "./webhook.js";

@@ -11,8 +11,9 @@ const LINES_MAX: usize = 600;
 /// Widest comment. `rustfmt` holds code to the same width and leaves comments alone.
 const COLUMNS_MAX: usize = 120;
 
-/// Files that may start threads or blocking tasks: they own a disk, or spread work over cores.
+/// Files that may start threads or blocking tasks: they own a disk or a blocking client, or spread work over cores.
 const THREADS_IN: &[&str] = &[
+    "client/src/cli/metering/consume/command.rs",
     "raft/src/machine.rs",
     "raft/src/store/database_test.rs",
     "raft/src/store/engine.rs",

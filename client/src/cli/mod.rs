@@ -41,7 +41,7 @@ mod receivables;
 pub use admin::{access, backup, checks, cluster, nodes, shards};
 pub use customers::{accounts, catalogue, diff, documents, import, schema, subscriptions};
 pub use invoicing::{against, bill_table, bills, close, export, printed, simulate, verify};
-pub use metering::{push, push_arguments, usage};
+pub use metering::{consume, push, push_arguments, usage};
 pub use receivables::{bank, endpoints, events, instruments, journal, payer_books, payments, signals, work};
 
 mod connect;
@@ -330,6 +330,8 @@ mod tests {
             "reckoner usage push -f - --format csv --column quantity=Menge --column account=Kunde --by-line",
             "reckoner usage get --customer acme --cycle 2024-09",
             "reckoner usage get --customer acme",
+            "reckoner usage consume --brokers a:1,b:2 --topic usage --dead-letter-topic rejected",
+            "reckoner usage consume --brokers a:1 --topic usage --dead-letter-file f --rewind-to 2026-09-01T00:00:00Z",
             "reckoner catalogue import --from oci -f prices.json --name oci --effective 2026-09",
             "reckoner catalogue import --from aws-offer -f a.json b.json --name aws --effective 2026-09 --currency USD \
              --after old.yaml --out aws.yaml --apply",
@@ -394,6 +396,7 @@ mod tests {
         check("reckoner bills estimate --customer acme --cycle 2024-13", Exit::Usage);
         check("reckoner usage get --customer acme -o xml", Exit::Usage);
         check("reckoner bills explain --customer acme --cycle 2024-09 --line 0", Exit::Usage);
+        check("reckoner usage consume --brokers a:1 --topic usage", Exit::Usage);
         check("reckoner cluster backup", Exit::Usage);
         check("reckoner cluster backup --to a verify b", Exit::Usage);
         check("reckoner instruments add main --customer acme --debit DE02 --holder A", Exit::Usage);

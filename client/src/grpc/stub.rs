@@ -34,6 +34,12 @@ impl Stub {
         Stub { channel, headers: Vec::new(), message_bytes_max: MESSAGE_BYTES_MAX }
     }
 
+    /// The connection itself, on which a node also answers its HTTP API.
+    #[cfg(feature = "kafka")]
+    pub(crate) fn into_channel(self) -> Channel {
+        self.channel
+    }
+
     /// Adds a header to each call.
     pub fn with_header(mut self, key: &'static str, value: AsciiMetadataValue) -> Stub {
         self.headers.push((key, value));

@@ -1,5 +1,6 @@
 //! Commands that push and query usage.
 
+pub mod consume;
 pub(super) mod problems;
 pub mod push;
 pub mod push_arguments;

@@ -1,4 +1,4 @@
-//! `usage push` and `usage get`: arguments and output. How a file is pushed lives in `push`.
+//! The `usage` commands, and the output of `usage get`. Files are sent by `push`, and Kafka topics by `consume`.
 
 use clap::{Args, Subcommand};
 use reckoner_shard::base::id::AccountId;
@@ -6,6 +6,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::consume::arguments::ConsumeArguments;
 use super::push;
 use super::push_arguments::PushArguments;
 use crate::cli::Exit;
@@ -25,6 +26,8 @@ pub enum UsageCommand {
     Push(PushArguments),
     /// Show a customer's usage totals (counters) for a billing cycle
     Get(GetArguments),
+    /// Read CloudEvents or JSON usage records from a Kafka topic, and count each once. Runs until it is stopped
+    Consume(Box<ConsumeArguments>),
 }
 
 /// Arguments of `usage get`.
@@ -46,6 +49,13 @@ pub async fn run(command: UsageCommand, globals: &Globals, out: &Out) -> Result<
     match command {
         UsageCommand::Push(arguments) => push::push(&arguments, globals, out).await,
         UsageCommand::Get(arguments) => get(&arguments, globals, out).await,
+        #[cfg(feature = "kafka")]
+        UsageCommand::Consume(arguments) => super::consume::command::run(*arguments, globals, out).await,
+        #[cfg(not(feature = "kafka"))]
+        UsageCommand::Consume(_) => Err(Error::invalid(
+            "this binary was built without Kafka support; install a Reckoner package, or build with the feature: \
+             cargo install --locked --path node --features kafka",
+        )),
     }
 }
 

@@ -1,6 +1,13 @@
 //! The binary `reckoner` as a user meets it: its exit codes, its words, a whole cycle by the quickstart's files, and an
 //! orderly stop by a signal.
 
+#[cfg(feature = "kafka")]
+#[path = "binary/kafka.rs"]
+mod kafka;
+#[cfg(feature = "kafka")]
+#[path = "binary/kafka_harness.rs"]
+mod kafka_harness;
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -47,8 +54,12 @@ impl Drop for Server {
 
 impl Server {
     fn start(folder: &Path) -> Server {
+        Server::start_at(folder, "127.0.0.1:0")
+    }
+
+    fn start_at(folder: &Path, address: &str) -> Server {
         let mut command = program();
-        command.arg("serve").arg("--data-dir").arg(folder).args(["--listen", "127.0.0.1:0"]);
+        command.arg("serve").arg("--data-dir").arg(folder).args(["--listen", address]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
         let mut line = String::new();
         let stdout = child.stdout.take().expect("it is piped");
@@ -123,6 +134,14 @@ fn exit_codes_and_words() {
     // A port on which nobody listens any more.
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a port");
     check(&["--endpoint", &nobody.to_string(), "--timeout", "1", "cluster", "status"], 4, "");
+}
+
+#[cfg(not(feature = "kafka"))]
+#[test]
+fn a_binary_without_kafka_says_how_to_get_one() {
+    let came = run(&["usage", "consume", "--brokers", "127.0.0.1:1", "--topic", "a", "--dead-letter-topic", "b"]);
+    assert_eq!(came.code, 1);
+    assert!(came.stderr.contains("--features kafka"), "{}", came.stderr);
 }
 
 #[test]

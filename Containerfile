@@ -2,11 +2,11 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo install --locked --path node --root /out
+RUN cargo install --locked --path node --features kafka --root /out
 
 FROM debian:bookworm-slim
-# Webhooks, payment providers and JWK sets are reached by https.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+# Webhooks, payment providers and JWK sets are reached by https. The Kafka client uses OpenSSL.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libssl3 && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 10001 reckoner && install -d -o reckoner -g reckoner /data
 COPY --from=build /out/bin/reckoner /usr/local/bin/reckoner
 USER reckoner

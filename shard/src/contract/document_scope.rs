@@ -94,8 +94,8 @@ pub struct TriggerDocument {
     /// trigger's `scope`. Those lines must all have the same unit of measure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
-    /// With `lower` (default), the discount applies at or above the threshold. With `upper`, it applies only above the
-    /// threshold.
+    /// Decides whether usage that exactly equals the threshold earns the discount. With `lower` (default), it does.
+    /// With `upper`, usage must exceed the threshold.
     #[serde(default = "lower")]
     pub bound: TierBound,
     /// Whether each payer must reach the threshold separately, or all payers count together.

@@ -70,13 +70,13 @@ impl Compiler<'_> {
         }
         if meter.attributes.iter().any(|name| name == SIZE) {
             let message = format!(
-                "meter {id} has size classes (`each_record.sizes`), so it cannot also declare an attribute named \
-                 `{SIZE}`"
+                "meter {id} lists `{SIZE}` in `attributes`, but that name is reserved: the meter sorts records into \
+                 size classes by quantity (`each_record.sizes`), and stores each record's class in `{SIZE}`"
             );
             self.problems.error(
                 path,
                 message,
-                "remove `size` from `attributes`, because the meter sets that attribute from each record's quantity",
+                "remove `size` from `attributes`; if your records have their own `size` attribute, rename it",
             );
         }
     }

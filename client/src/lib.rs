@@ -13,6 +13,8 @@ pub mod error;
 pub mod export;
 pub mod files;
 pub mod grpc;
+#[doc(hidden)]
+pub mod intake;
 pub mod invoice;
 mod plans;
 pub mod positions;

@@ -453,6 +453,7 @@ fn share(
         stores: Probes::new(environment.small_reads),
         blobs: environment.blobs,
         bills: Arc::new(WriteBehind::new(environment.bills)),
+        run_indexes: Default::default(),
         clock: environment.clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
@@ -477,5 +478,6 @@ fn share(
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,
     };
-    Ok((Arc::new(Context { resources: Arc::new(resources), shards: Arc::default() }), environment.listener))
+    let (shards, routes, grouping) = Default::default();
+    Ok((Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping }), environment.listener))
 }

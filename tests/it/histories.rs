@@ -1,5 +1,5 @@
 //! Random histories on the machine and on the reference model side by side: usage by number and by id, rerouted,
-//! resends cut differently, corrections, late and flawed records, forgotten ids, producers and their files, closes,
+//! resends cut differently, corrections, late and flawed records, ids on disk, producers and their files, closes,
 //! prices, snapshots and restores. Verdicts, counters and bills must agree to the last digit, and the log replayed must
 //! give the same state.
 //!
@@ -42,8 +42,7 @@ const MEETS: &[&str] = &[
     "Refused(\"TOO_EARLY\")",
     "Refused(\"TOO_FAR_AHEAD\")",
     "Refused(\"ID_REUSED\")",
-    "Refused(\"ID_TOO_OLD\")",
-    "LIMIT_REACHED",
+    "ids on disk",
     "Refused(\"CORRECTION_TOO_LARGE\")",
     "STALE_EPOCH",
     "UNKNOWN_EPOCH",
@@ -106,7 +105,7 @@ struct History {
 impl History {
     fn new(seed: u64) -> History {
         let mut rng = SmallRng::seed_from_u64(seed);
-        // Mostly no id is forgotten; in some histories there is room for a few hours of them, or for next to none.
+        // Mostly all ids stay in memory; in some histories there is room for a few hours of them, or for next to none.
         let ids = match rng.random_range(0..100) {
             0..15 => rng.random_range(1..=3),
             15..35 => rng.random_range(10..=100),

@@ -25,6 +25,7 @@ mod plain_writer;
 mod plan_years;
 mod processes;
 mod public_paths;
+mod record_ids;
 mod resharding;
 mod restart;
 mod rolling;

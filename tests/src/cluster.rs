@@ -130,6 +130,8 @@ pub struct Settings {
     pub base: Timestamp,
     /// A group's log may grow so long before a snapshot.
     pub snapshot_bytes: u64,
+    /// Memory for record ids; the default if absent.
+    pub ids_bytes_max: Option<u64>,
     /// The wire of replication.
     pub wire: Wire,
     /// Counts calls to disks, and ends a node at one.
@@ -283,6 +285,7 @@ impl Machine {
             cycle_interval_ms: 200,
             check_interval_ms: CHECK_INTERVAL_MS,
             election_timeout_ms: Some(ELECTION_MS),
+            ids_bytes_max: settings.ids_bytes_max.unwrap_or(Config::default().ids_bytes_max),
             ..Config::default()
         };
         let config = match &self.joining {

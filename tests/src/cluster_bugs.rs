@@ -56,6 +56,10 @@ pub enum ClusterBug {
     MarksNotKept,
     /// Snapshots lack the ids that were seen.
     IdsNotKept,
+    /// Snapshots lack the list of the runs to which ids have moved.
+    IdRunsNotListed,
+    /// Runs of ids never reach the disk, although the log that made them is dropped.
+    IdRunsNotFlushed,
     /// Snapshots take refused numbers for counted ones: sent again, they are told to be duplicates.
     GapsFilled,
     /// Snapshots lack which accounts came by files, so that their usage is taken for what others sent.
@@ -140,6 +144,8 @@ pub const FAULTS: &[Fault] = &[
     fault(ClusterBug::SnapshotLacksEntry, Layer::Groups, 10),
     fault(ClusterBug::MarksNotKept, Layer::Nodes, 20),
     fault(ClusterBug::IdsNotKept, Layer::Nodes, 20),
+    fault(ClusterBug::IdRunsNotListed, Layer::Nodes, 20),
+    fault(ClusterBug::IdRunsNotFlushed, Layer::Nodes, 20),
     fault(ClusterBug::GapsFilled, Layer::Nodes, 30),
     fault(ClusterBug::ArrivalsNotKept, Layer::Nodes, 30),
     fault(ClusterBug::JoinersNotKept, Layer::Nodes, 30),

@@ -80,10 +80,10 @@ pub fn cycle_id(cycle: Cycle) -> CycleId {
 }
 
 impl DifferentialTest {
-    /// `ids`: how many ids of records the shard keeps.
+    /// `ids`: how many ids of records the shard keeps in memory.
     pub fn new(stamp: i64, ids: usize) -> DifferentialTest {
         let machine = Machine::with_ids(Timestamp(stamp), ids as u64 * ID_BYTES);
-        let ledger = Ledger::new(ids);
+        let ledger = Ledger::default();
         let (issued, archives) = (BTreeMap::new(), BTreeMap::new());
         let (refunds, refunded, numbers, met) = Default::default();
         DifferentialTest { machine, ledger, numbers, issued, archives, refunds, refunded, bug: None, met }
@@ -322,6 +322,9 @@ impl DifferentialTest {
         self.ledger.roots.values_mut().for_each(|root| root.running = running);
         let (batch, defined) = self.pack(pushes);
         let verdict = self.machine.usage(&batch);
+        if !self.machine.state.id_runs().runs.is_empty() {
+            self.meet("ids on disk");
+        }
         for (at, push) in pushes.iter().enumerate() {
             let slot = slot_of_root(push.root);
             let expected = self.ledger.push(slot, push.producer, push.sending, push.records);
@@ -486,7 +489,6 @@ fn known(code: &str) -> &'static str {
         "TOO_EARLY",
         "TOO_FAR_AHEAD",
         "ID_REUSED",
-        "ID_TOO_OLD",
         "NUMBER_TOO_OLD",
         "CORRECTION_TOO_LARGE",
         "INVALID_VALUE",

@@ -443,7 +443,8 @@ impl BillStore for FaultyBills {
         self.life.step("bill-flush")?;
         if self.bug != Some(ClusterBug::BillsNotFlushed) {
             let mut files = self.disk.0.lock();
-            let written = std::mem::take(&mut files.written);
+            let is_forgotten = |id: &ContentId| id.is_id_run() && self.bug == Some(ClusterBug::IdRunsNotFlushed);
+            let written: Vec<_> = files.written.extract_if(.., |id, _| !is_forgotten(id)).collect();
             files.flushed.extend(written);
         }
         self.life.step("bill-flushed")

@@ -49,6 +49,7 @@ pub async fn verify(world: World) -> turmoil::Result {
     }
     verify_replicas(&world).await;
     verify_snapshots(&world).await;
+    verify_id_runs(&world).await;
     for machine in &world.machines {
         let Some(context) = machine.context() else { continue };
         let Some(map) = context.meta.map() else { continue };
@@ -71,6 +72,20 @@ pub async fn verify(world: World) -> turmoil::Result {
         }
     }
     Ok(())
+}
+
+/// Every replica gets every run of record ids that its shard names.
+async fn verify_id_runs(world: &World) {
+    for machine in &world.machines {
+        for shard in machine.context().map(|context| context.shards.all()).unwrap_or_default() {
+            let Ok(read) = shard.view(None).await else { continue };
+            let runs: Vec<ContentId> = read.view.id_run_contents().collect();
+            if !world.comes_to(async || runs.iter().all(|id| machine.bill(id).is_some())).await {
+                world.violated(format!("{} lacks record ids of shard {}", machine.victim.name, shard.id()));
+            }
+            world.shared.lock().id_runs += if shard.leads() { runs.len() as u64 } else { 0 };
+        }
+    }
 }
 
 /// What a cycle holds. Of a closed one the node keeps in its archive what came in time, and shows it as `billed`.

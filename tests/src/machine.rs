@@ -15,12 +15,16 @@ use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::pro_forma::pro_forma;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::billing_runs::UsageSelection;
-use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_usage_entry};
-use reckoner_shard::machine::command::{BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Outcome, Verdict};
+use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_noted_usage_entry};
+use reckoner_shard::machine::command::{
+    BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Effect, Outcome, UsageNotes, Verdict,
+};
 use reckoner_shard::machine::state::{Blobs, MACHINE_VERSION, State};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
+use reckoner_shard::usage::id_runs::{IdFindings, decode_entry, run_entries};
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Reference;
 use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
@@ -47,6 +51,8 @@ pub struct Machine {
     log: Vec<Vec<u8>>,
     /// Stamped on the next entry.
     pub stamp: Timestamp,
+    /// Every id that has moved to disk. Each batch is told of all, which the reference model can predict exactly.
+    sealed: IdFindings,
     generation: u32,
     version: u64,
 }
@@ -58,8 +64,9 @@ impl Machine {
 
     /// A machine that keeps at most so many bytes of ids.
     pub fn with_ids(stamp: Timestamp, ids_bytes_max: u64) -> Machine {
-        let (store, log) = (Store::default(), Vec::new());
-        let mut machine = Machine { state: State::new(ShardId(1)), store, log, stamp, generation: 1, version: 0 };
+        let (store, log, sealed) = Default::default();
+        let mut machine =
+            Machine { state: State::new(ShardId(1)), store, log, stamp, sealed, generation: 1, version: 0 };
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
         machine.done(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
         machine.done(Command::UpgradeStateMachine { version: MACHINE_VERSION });
@@ -70,6 +77,13 @@ impl Machine {
         let index = self.log.len() as u64 + 1;
         let applied = self.state.apply(index, &entry, &self.store).expect("no entry halts the machine");
         self.log.push(entry);
+        for effect in &applied.effects {
+            if let Effect::ContentMade { slot: ID_RUN_SLOT, bytes, .. } = effect {
+                self.sealed.found.extend(run_entries(bytes).expect("a run is read").iter().map(decode_entry));
+                self.sealed.found.sort_by_key(|entry| entry.key);
+                self.sealed.searched = self.state.id_runs().newest;
+            }
+        }
         decode_outcome(&applied.outcome).expect("an outcome that the machine wrote")
     }
 
@@ -93,7 +107,8 @@ impl Machine {
     /// A batch of usage.
     pub fn usage(&mut self, batch: &[u8]) -> BatchVerdict {
         self.generation += 1;
-        match self.apply(encode_usage_entry(self.stamp, self.generation, batch)) {
+        let notes = UsageNotes { findings: self.sealed.clone(), ..UsageNotes::default() };
+        match self.apply(encode_noted_usage_entry(self.stamp, self.generation, &notes, batch)) {
             Outcome::Usage(verdict) => verdict,
             other => panic!("usage was answered with {other:?}"),
         }

@@ -171,11 +171,13 @@ pub struct InjectedFaults {
     pub clocks: u64,
     /// Certificates that a running node replaced.
     pub renewals: u64,
+    /// Runs of record ids that were moved to disk.
+    pub id_runs: u64,
 }
 
 impl InjectedFaults {
     /// Each kind with its name.
-    pub fn kinds(&self) -> [(&'static str, u64); 16] {
+    pub fn kinds(&self) -> [(&'static str, u64); 17] {
         [
             ("calls-lost", self.lost),
             ("calls-delayed", self.delayed),
@@ -193,11 +195,12 @@ impl InjectedFaults {
             ("operations", self.operations),
             ("clocks-wrong", self.clocks),
             ("certificates-renewed", self.renewals),
+            ("id-runs", self.id_runs),
         ]
     }
 
-    /// All of them.
+    /// All faults. Moving ids to disk is none.
     pub fn total(&self) -> u64 {
-        self.kinds().iter().map(|(_, count)| count).sum()
+        self.kinds().iter().map(|(_, count)| count).sum::<u64>() - self.id_runs
     }
 }

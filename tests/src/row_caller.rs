@@ -1,5 +1,6 @@
-//! A simple caller in a run with whole nodes: it pushes numbered rows of strings, a few at a time and in any order,
-//! does not wait for answers that take long, and sends again what has no verdict, through whichever node answers.
+//! A simple caller in a run with whole nodes: it pushes rows of strings with numbers or ids, a few at a time and in
+//! any order, does not wait for answers that take long, and sends again what has no verdict, through whichever node
+//! answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,12 +31,19 @@ pub struct RowCaller {
     records: Vec<UsageRecord>,
     /// Numbers without a verdict.
     open: Vec<u64>,
+    by_id: bool,
 }
 
 impl RowCaller {
     pub fn new(world: World, number: u64) -> RowCaller {
         let (client, random) = (world.client(10 + number), world.random(10 + number));
-        RowCaller { name: format!("caller{number}"), world, client, random, records: Vec::new(), open: Vec::new() }
+        let (name, (records, open)) = (format!("caller{number}"), Default::default());
+        RowCaller { name, world, client, random, records, open, by_id: false }
+    }
+
+    /// The same caller, with ids in place of numbers.
+    pub fn by_id(world: World, number: u64) -> RowCaller {
+        RowCaller { by_id: true, ..RowCaller::new(world, number) }
     }
 
     /// Pushes until the storm is over and every row has its verdict, and then a little more.
@@ -46,17 +54,21 @@ impl RowCaller {
         while after < 2 {
             let stormy = self.world.stormy();
             // A process that starts again opens a new epoch, and has forgotten what was on its way.
-            let Ok(opened) = self.client.open_producer(&producer, None, None).await else {
+            let opened = match self.by_id {
+                true => Ok(None),
+                false => self.client.open_producer(&producer, None, None).await.map(|opened| Some(opened.epoch)),
+            };
+            let Ok(epoch) = opened else {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             };
             for _ in 0..self.random.random_range(2..8) {
                 self.draw();
-                self.call(opened.epoch).await;
+                self.call(epoch).await;
                 tokio::time::sleep(Duration::from_millis(self.random.random_range(0..150))).await;
             }
             while !stormy && !self.open.is_empty() {
-                self.call(opened.epoch).await;
+                self.call(epoch).await;
             }
             after += u64::from(!stormy);
         }
@@ -71,13 +83,14 @@ impl RowCaller {
             let number = self.records.len() as u64 + 1;
             let name = Name { producer: self.name.clone(), number };
             self.world.shared.lock().oracle.sent(name, target, amount);
-            self.records.push(record);
+            self.records
+                .push(UsageRecord { id: if self.by_id { number.to_string() } else { String::new() }, ..record });
             self.open.push(number);
         }
     }
 
     /// Sends some rows without a verdict, now and then with one that has its own.
-    async fn call(&mut self, epoch: u64) {
+    async fn call(&mut self, epoch: Option<u64>) {
         self.open.shuffle(&mut self.random);
         let mut numbers: Vec<u64> = self.open.iter().take(ROWS_MAX).copied().collect();
         if !self.records.is_empty() && self.random.random_bool(0.3) {
@@ -86,7 +99,7 @@ impl RowCaller {
         numbers.sort_unstable();
         numbers.dedup();
         let rows = numbers.iter().map(|number| row(&self.records[*number as usize - 1], *number)).collect();
-        let request = PushRowsRequest { producer: self.name.clone(), epoch: Some(epoch), rows };
+        let request = PushRowsRequest { producer: self.name.clone(), epoch, rows };
 
         // An answer that takes long is not waited for: the call may still be carried out.
         let patience = if self.world.stormy() { self.random.random_range(20..600) } else { 20_000 };

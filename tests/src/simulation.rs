@@ -18,6 +18,7 @@ use reckoner_client::proto;
 use reckoner_raft::types::GroupId;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::usage::ids::ID_BYTES;
 use serde_json::json;
 
 use crate::account_transfers::{self, TransferProgress};
@@ -201,12 +202,16 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let steps = Steps::new(plan.crash);
     // A clock that is a day ahead has to cut before the end, so that stays out of reach.
     let before_end = if bug == Some(ClusterBug::ClockAhead) { 2.0 } else { random.random_range(0.2..0.7) };
+    // In two of three runs, memory holds only 4 to 32 record ids, and the others move to disk.
+    let is_of_id_runs = matches!(bug, Some(ClusterBug::IdRunsNotListed | ClusterBug::IdRunsNotFlushed));
+    let seals_ids = is_of_id_runs || bug.is_none() && seed % 3 != 0;
     let settings = Settings {
         seed,
         founders: FOUNDERS,
         shards: 2,
         base: Timestamp(end.0 - (length.as_nanos() as f64 * before_end) as i64),
         snapshot_bytes: random.random_range(2_000..if snapshots_often { 6_000 } else { 60_000 }),
+        ids_bytes_max: seals_ids.then_some((4 << (seed % 4)) * ID_BYTES),
         wire: wire.clone(),
         steps: steps.clone(),
         bug,
@@ -244,6 +249,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         replicas: FOUNDERS,
         layouts: !layout_changes.is_empty(),
         renewals: 0,
+        id_runs: 0,
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
 
@@ -309,9 +315,11 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         bystanders.push(producer.name.clone());
         sim.client(producer.name.clone(), producer.work());
     }
-    let caller = RowCaller::new(world.clone(), SEQUENCED + BY_ID + 2);
-    bystanders.push(caller.name.clone());
-    sim.client(caller.name.clone(), caller.work());
+    let by_id = (bug.is_none() || is_of_id_runs).then(|| RowCaller::by_id(world.clone(), SEQUENCED + BY_ID + 3));
+    for caller in [RowCaller::new(world.clone(), SEQUENCED + BY_ID + 2)].into_iter().chain(by_id) {
+        bystanders.push(caller.name.clone());
+        sim.client(caller.name.clone(), caller.work());
+    }
     bystanders.push(token_holder::NAME.to_owned());
     sim.client(token_holder::NAME, token_holder::work(world.clone()));
     if bug.is_none() {
@@ -387,7 +395,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     std::mem::forget(sim);
     let shared = world.shared.lock();
     let (crash_points, renewals) = (steps.reached().into(), shared.renewals);
-    let injected = InjectedFaults { crash_points, clocks, renewals, ..storm.injected() };
+    let injected = InjectedFaults { crash_points, clocks, renewals, id_runs: shared.id_runs, ..storm.injected() };
     tracing::info!(refused = ?shared.oracle.refused(), "refused");
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected, checked, steps: steps.counts() };

@@ -4,7 +4,7 @@
 
 use prost::Message as _;
 use reckoner_shard::base::packed::{Pack as _, Unpacker};
-use reckoner_shard::machine::snapshot::{FORMAT, HEADER_SECTION};
+use reckoner_shard::machine::snapshot::{FORMAT, HEADER_SECTION, ID_RUNS_SECTION};
 use reckoner_shard::machine::wire_state::{Producer, SlotPart};
 
 use crate::cluster_bugs::ClusterBug;
@@ -13,7 +13,9 @@ use crate::cluster_bugs::ClusterBug;
 pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
     match bug {
         ClusterBug::MarksNotKept => Some(|part| part.producers.clear()),
-        ClusterBug::IdsNotKept => Some(|part| part.hours.clear()),
+        ClusterBug::IdsNotKept => Some(|part| (part.hours, part.id_queues) = Default::default()),
+        // The list has a section of its own.
+        ClusterBug::IdRunsNotListed => Some(|_| ()),
         ClusterBug::GapsFilled => Some(|part| part.producers.iter_mut().for_each(fill_gaps)),
         ClusterBug::JoinersNotKept => {
             Some(|part| part.producers.iter_mut().for_each(|producer| producer.members.fill(u32::MAX)))
@@ -64,6 +66,9 @@ fn fill_gaps(producer: &mut Producer) {
 pub fn strip(bug: ClusterBug, section: u32, chunk: &[u8]) -> Vec<u8> {
     let Some(take) = stripped_fields(bug).filter(|_| section != HEADER_SECTION) else { return chunk.to_vec() };
     let body = chunk.split_first_chunk::<5>().filter(|(head, _)| head[0] == FORMAT);
+    if (bug, section) == (ClusterBug::IdRunsNotListed, ID_RUNS_SECTION) {
+        return [&[FORMAT][..], &crc32c::crc32c(&[]).to_le_bytes()].concat();
+    }
     let Some(Ok(mut part)) = body.map(|(_, body)| SlotPart::decode(body)) else { return chunk.to_vec() };
     take(&mut part);
     let mut bytes = vec![FORMAT, 0, 0, 0, 0];

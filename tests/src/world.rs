@@ -70,6 +70,8 @@ pub struct SharedWorld {
     pub layouts: bool,
     /// How often a running node was seen with a new certificate.
     pub renewals: u64,
+    /// Runs of record ids that the shards had in the end.
+    pub id_runs: u64,
 }
 
 /// A run, as its parts see it.

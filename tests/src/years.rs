@@ -185,6 +185,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         shards: 2,
         base: BEGIN.parse::<Timestamp>().expect("an instant"),
         snapshot_bytes: random.random_range(2_000..if bug.is_some() { 6_000 } else { 60_000 }),
+        ids_bytes_max: None,
         wire: wire.clone(),
         steps: Steps::new(None),
         bug,
@@ -200,6 +201,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         replicas: NODES,
         layouts: false,
         renewals: 0,
+        id_runs: 0,
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
 

@@ -96,6 +96,7 @@ impl Batcher {
             last_number,
             skipped: None,
             series: 0,
+            defined: Vec::new(),
             names: HashMap::new(),
             moved: HashMap::new(),
         };
@@ -132,7 +133,7 @@ impl Batcher {
         let home = self.shared.client.home(key, at, since).await?;
         let mut open = self.shared.open.lock();
         let cached = open.series_at(key, &home);
-        let series = cached.unwrap_or_else(|| self.add(&mut open, key, home.slot, home.scale));
+        let series = cached.unwrap_or_else(|| open.define(key.clone(), home.slot, home.scale));
         open.name(key, home, series);
         Ok((series, home.until))
     }
@@ -140,7 +141,7 @@ impl Batcher {
     /// A handle for a series whose slot and scale the caller knows. Another scale than the meter's is refused by the
     /// machine.
     pub fn define(&self, key: &SeriesKey, slot: Slot, scale: u8) -> Series {
-        self.add(&mut self.shared.open.lock(), key, slot, scale)
+        self.shared.open.lock().define(key.clone(), slot, scale)
     }
 
     /// Looks accounts up whose records come next, all at once. Those that nobody knows are not asked for again until
@@ -156,14 +157,6 @@ impl Batcher {
         let open = self.shared.open.lock();
         let is_known = |own: &&CachedSeries| own.home.holds(at) && own.asked.elapsed() < HOME_RETENTION;
         open.names.get(key)?.iter().find(is_known).copied()
-    }
-
-    fn add(&self, open: &mut Open, key: &SeriesKey, slot: Slot, scale: u8) -> Series {
-        let index = open.series;
-        open.series += 1;
-        // Under the lock, so that the driver sees series in the order of their indexes.
-        let _ = self.driver.send(Message::Series(key.clone(), scale));
-        Series { index, slot: slot.0 % SLOTS, scale }
     }
 
     /// Takes a record under the next number, or says why not now. Quantity at the series' scale.
@@ -210,15 +203,27 @@ impl Batcher {
             Ok(prepared) => prepared,
             Err(refusal) => return self.refuse(number, &record.id, refusal),
         };
+        self.push_prepared((number, &record.id), series, quantity, record.start, extra.as_ref()).await
+    }
+
+    /// Takes a record that has been checked and scaled; waits while too much is under way.
+    pub(super) async fn push_prepared(
+        &self,
+        (number, id): (Option<u64>, &str),
+        series: Series,
+        quantity: i128,
+        start: Timestamp,
+        extra: Option<&OptionalFields>,
+    ) -> Result<(), Error> {
         loop {
             self.shared.expect(1);
             let taken = {
                 let mut open = self.shared.open.lock();
                 let next = number.unwrap_or(open.last_number + 1);
                 if self.shared.epoch.is_none() {
-                    self.take_id(&mut open, series, &record.id, quantity, record.start.0, extra.as_ref())
+                    self.take_id(&mut open, series, id, quantity, start.0, extra)
                 } else {
-                    self.take(&mut open, series, next, quantity, record.start.0, extra.as_ref())
+                    self.take(&mut open, series, next, quantity, start.0, extra)
                 }
             };
             let Err(why) = taken else { return Ok(()) };

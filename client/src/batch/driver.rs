@@ -161,8 +161,9 @@ impl Driver {
     }
 
     fn on_message(&mut self, message: Message) {
+        let defined = std::mem::take(&mut self.shared.open.lock().defined);
+        defined.into_iter().for_each(|(key, scale)| self.numbers.add(key, scale));
         match message {
-            Message::Series(key, scale) => self.numbers.add(key, scale),
             Message::Local { number, id, refusal } => {
                 let records = match number {
                     Some(number) => Records::Number(number),

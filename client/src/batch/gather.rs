@@ -7,10 +7,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::base::id::{ProducerId, ShardId};
+use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;
+use reckoner_shard::placement::SLOTS;
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use reckoner_shard::usage::series::SeriesKey;
 use tokio::sync::{Notify, Semaphore, mpsc};
@@ -134,6 +135,8 @@ pub(super) struct Open {
     /// The last number that was refused before it was sent.
     pub skipped: Option<u64>,
     pub series: u32,
+    /// The newest series with their scales, in order. The driver takes them when it next receives records.
+    pub defined: Vec<(SeriesKey, u8)>,
     pub names: HashMap<SeriesKey, Vec<CachedSeries>>,
     /// Where records of a handle go from an instant on, since its account moved.
     pub moved: HashMap<u32, (Timestamp, Series)>,
@@ -149,6 +152,13 @@ pub(super) struct CachedSeries {
 }
 
 impl Open {
+    /// A new series, under the next index.
+    pub fn define(&mut self, key: SeriesKey, slot: Slot, scale: u8) -> Series {
+        self.defined.push((key, scale));
+        self.series += 1;
+        Series { index: self.series - 1, slot: slot.0 % SLOTS, scale }
+    }
+
     /// The series of a key where it is at home, if there is one already: records whose account or meter nobody knows
     /// make no new one each.
     pub fn series_at(&self, key: &SeriesKey, home: &Home) -> Option<Series> {
@@ -192,8 +202,6 @@ pub enum NotTaken {
 /// What the batcher hands over.
 #[derive(Debug)]
 pub(super) enum Message {
-    /// A new series, under the next index.
-    Series(SeriesKey, u8),
     /// Gathered records.
     Dispatched(Body),
     /// Records that were refused where their account was, under the series of where it is.

@@ -2,9 +2,11 @@
 //! and sent again under the same numbers until each has a verdict.
 
 pub mod batcher;
+pub mod buffer;
 pub mod gather;
 pub mod records;
 
 mod driver;
+pub(crate) mod feeder;
 mod lane;
 mod numbers;

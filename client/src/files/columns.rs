@@ -2,6 +2,7 @@
 
 use csv::StringRecord;
 
+use super::table::cell;
 use super::written::RecordTexts;
 
 /// The fields of a record that have a column of their own.
@@ -121,11 +122,9 @@ impl Columns {
 
     /// The fields of a row; an empty cell is an absent field.
     pub fn written<'r>(&'r self, row: &'r StringRecord) -> RecordTexts<'r> {
-        let cell = |position: usize| self.positions[position].and_then(|at| row.get(at)).unwrap_or_default();
-        let attributes = self.attributes.iter().filter_map(|(at, name)| {
-            let value = row.get(*at).filter(|value| !value.is_empty())?;
-            Some((name.as_str(), value))
-        });
+        let attributes = self.attributes.iter().map(|(at, name)| (name.as_str(), cell(row, *at)));
+        let attributes = attributes.filter(|(_, value)| !value.is_empty());
+        let cell = |position: usize| self.positions[position].map_or("", |at| cell(row, at));
         RecordTexts {
             id: cell(0),
             account: cell(1),
@@ -144,13 +143,16 @@ impl Columns {
 
     /// What makes a row doubtful although it can be read.
     pub fn check(&self, row: &StringRecord) -> Result<(), String> {
-        if let Some(cell) = self.unnamed.iter().filter_map(|at| row.get(*at)).find(|cell| !cell.is_empty()) {
+        if let Some(cell) = self.unnamed.iter().map(|at| cell(row, *at)).find(|cell| !cell.is_empty()) {
             return Err(format!(
                 "the value '{cell}' is in a column that has no name; add the column's name to the header"
             ));
         }
+        if !row.as_slice().as_bytes().contains(&b'+') {
+            return Ok(());
+        }
         // Digits of it are gone, and two ids may look the same.
-        let mut cells = self.positions.iter().flatten().filter_map(|at| row.get(*at));
+        let mut cells = self.positions.iter().flatten().map(|at| cell(row, *at));
         match cells.find(|cell| is_shortened(cell)) {
             None => Ok(()),
             Some(cell) => Err(format!(

@@ -154,20 +154,17 @@ impl Input {
                 break;
             }
             // Only what ends with a line feed is hashed; the rest waits for its own.
-            match buffer.iter().position(|byte| *byte == b'\n') {
-                Some(at) => {
-                    hasher.update(&pending);
-                    hasher.update(&buffer[..=at]);
-                    pending.clear();
-                    count += 1;
-                    input.consume(at + 1);
-                }
-                None => {
-                    pending.extend_from_slice(buffer);
-                    let length = buffer.len();
-                    input.consume(length);
-                }
+            let wanted = lines.map_or(usize::MAX, |lines| usize::try_from(lines - count).unwrap_or(usize::MAX));
+            let last = memchr::memchr_iter(b'\n', buffer).take(wanted).zip(1_u64..).last();
+            let (end, found) = last.map_or((0, 0), |(at, found)| (at + 1, found));
+            if found > 0 {
+                hasher.update(&pending).update(&buffer[..end]);
+                pending.clear();
+                count += found;
             }
+            pending.extend_from_slice(&buffer[end..]);
+            let length = buffer.len();
+            input.consume(length);
         }
         let reached = lines.is_none_or(|lines| count == lines);
         Ok(reached.then(|| (count, *hasher.finalize().as_bytes())))

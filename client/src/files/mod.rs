@@ -12,6 +12,7 @@ pub mod input;
 pub mod mapping;
 pub mod schema;
 pub mod standard;
+pub mod table;
 pub mod tree;
 pub mod typed;
 pub mod usage;

@@ -9,7 +9,6 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
-use csv::{StringRecord, Terminator, Trim};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Deserialize;
@@ -17,7 +16,8 @@ use serde::Deserialize;
 use super::columns::Columns;
 use super::input::Input;
 use super::mapping::FieldMapping;
-use super::written::{RecordTexts, Value};
+use super::table::{RowError, TableReader, TableRow};
+use super::written::{RecordTexts, RecordView, Value};
 use crate::error::Error;
 
 /// A longer line is no usage record; it is refused without keeping it in memory.
@@ -72,14 +72,8 @@ enum Source {
 
 #[derive(Debug)]
 struct CsvSource {
-    reader: csv::Reader<BufReader<File>>,
+    table: TableReader<BufReader<File>>,
     columns: Columns,
-    /// Of a row, as many as the header has.
-    cells: usize,
-    row: StringRecord,
-    /// Whether the last line has its line feed.
-    is_complete: bool,
-    length: u64,
 }
 
 impl UsageReader {
@@ -198,73 +192,59 @@ impl JsonRecord<'_> {
 /// A record that passed all checks which need no catalogue; or its id, if it has one, and its verdict.
 pub type RecordOrRefusal = Result<UsageRecord, (String, Refusal)>;
 
+/// Receives a row's id, if it has one, and the parsed row or its verdict.
+pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<RecordView<'_>, Refusal>);
+
 /// Reads one JSON object as a record.
 pub fn json_record(text: &str) -> RecordOrRefusal {
+    let mut record = None;
+    json_row(text, &mut |id, row| record = Some(checked(id, row)));
+    record.expect("every text makes one row")
+}
+
+/// Reads one JSON object as a row.
+pub fn json_row(text: &str, take: RowSink<'_>) {
     if !text.starts_with('{') {
-        return Err(unreadable("expected an object, like {\"account\":\"acme\",...}".to_owned()));
+        return take("", Err(unreadable("expected an object, like {\"account\":\"acme\",...}".to_owned())));
     }
-    let record: JsonRecord<'_> = serde_json::from_str(text).map_err(|error| unreadable(json_words(&error)))?;
-    record.written().checked().map_err(|refusal| (record.id.0.to_string(), refusal))
+    match serde_json::from_str::<JsonRecord<'_>>(text) {
+        Ok(record) => take(&record.id.0, record.written().view_or_refusal(None)),
+        Err(error) => take("", Err(unreadable(json_words(&error)))),
+    }
 }
 
 /// Reads up to `most` rows of a CSV text that is in memory; an error where its header or its quotes are wrong.
 pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, String> {
-    let mut reader = csv_form(text.lines().next().unwrap_or_default().as_bytes()).from_reader(text.as_bytes());
-    let header = reader.headers().map_err(|error| error.to_string())?.clone();
-    let columns = Columns::of(&header, &[], &[])?;
-    let rows = reader.into_records().filter(|row| !row.as_ref().is_ok_and(|row| row.iter().all(str::is_empty)));
-    let read = |row: csv::Result<StringRecord>| {
-        let row = row.map_err(|error| error.to_string())?;
+    let mut records = Vec::new();
+    csv_rows(text, most, &mut |id, row| records.push(checked(id, row)))?;
+    Ok(records)
+}
+
+/// The same as [`csv_records`], without copying the rows.
+pub fn csv_rows(text: &str, most: usize, take: RowSink<'_>) -> Result<(), String> {
+    let mut table = TableReader::of_text(text)?;
+    let columns = Columns::of(table.header(), &[], &[])?;
+    for _ in 0..most {
+        let Some(TableRow { line, cells, .. }) = table.next_row().map_err(|error| error.to_string())? else { break };
         // The rows that a quote has swallowed could get no verdict of their own.
-        if let Some(why) = open_quote(&row) {
-            return Err(format!("line {}: {why}", row.position().map_or(0, csv::Position::line)));
+        if let Err(RowError { open_quote: Some(why), .. }) = &cells {
+            return Err(format!("line {line}: {why}"));
         }
-        let record = csv_record(&columns, header.len(), &row, |written| Ok(written.checked())).map_err(unreadable);
-        Ok(record.and_then(|record| record.map_err(|refusal| (columns.written(&row).id.to_owned(), refusal))))
-    };
-    rows.take(most).map(read).collect()
-}
-
-/// What is said of a row that runs over several lines.
-fn open_quote(row: &StringRecord) -> Option<String> {
-    let swallowed = row.as_slice().matches('\n').count();
-    (swallowed > 0).then(|| {
-        format!(
-            "a quote is not closed on its line, so the value includes the next {swallowed} lines; add the closing quote"
-        )
-    })
-}
-
-fn unreadable(why: String) -> (String, Refusal) {
-    (String::new(), Refusal::new(Reason::InvalidValue, why))
-}
-
-/// Columns are separated by what the header has most of. A carriage return before a line feed is white space, which is
-/// trimmed.
-fn csv_form(header: &[u8]) -> csv::ReaderBuilder {
-    let separator = b"|\t;,".iter().copied().max_by_key(|own| header.iter().filter(|byte| *byte == own).count());
-    let mut form = csv::ReaderBuilder::new();
-    form.delimiter(separator.unwrap_or(b','));
-    form.trim(Trim::All).flexible(true).terminator(Terminator::Any(b'\n'));
-    form
-}
-
-fn csv_record<T>(
-    columns: &Columns,
-    cells: usize,
-    row: &StringRecord,
-    take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
-) -> Result<T, String> {
-    // Also in a column that is left out, an open quote takes the rows behind it away.
-    let quote = open_quote(row);
-    match (row.len() == cells, quote) {
-        (true, None) => columns.check(row).and_then(|()| take(columns.written(row))),
-        (true, Some(quote)) => Err(quote),
-        (false, quote) => {
-            let quote = quote.map(|own| format!(": {own}")).unwrap_or_default();
-            Err(format!("the row has {} cells, but the header has {cells}{quote}", row.len()))
+        match cells.map_err(|error| error.message).and_then(|row| columns.check(row).map(|()| columns.written(row))) {
+            Ok(written) => take(written.id, written.view_or_refusal(None)),
+            Err(why) => take("", Err(unreadable(why))),
         }
     }
+    Ok(())
+}
+
+/// A row as a checked record that owns its texts.
+pub fn checked(id: &str, row: Result<RecordView<'_>, Refusal>) -> RecordOrRefusal {
+    row.and_then(|view| view.check().map(|()| view.to_record())).map_err(|refusal| (id.to_owned(), refusal))
+}
+
+fn unreadable(why: String) -> Refusal {
+    Refusal::new(Reason::InvalidValue, why)
 }
 
 impl Source {
@@ -280,18 +260,16 @@ impl Source {
 
     fn csv(input: &Input, mapping: &FieldMapping) -> Result<Source, Error> {
         let failed = |why: String| Error::invalid(format!("{}: line 1: {why}", input.name));
-        let (is_complete, length) = (input.ends_with_line_feed()?, input.length()?);
+        let unterminated_at = (!input.ends_with_line_feed()?).then_some(input.length()?);
         let mut first = Vec::new();
         input
             .text()?
             .take(LINE_BYTES_MAX as u64)
             .read_until(b'\n', &mut first)
             .map_err(|error| input.failed(&error))?;
-        let mut reader = csv_form(&first).from_reader(input.text()?);
-        let header = reader.headers().map_err(|error| failed(error.to_string()))?.clone();
-        let columns = Columns::of(&header, &mapping.columns, &mapping.fixed).map_err(failed)?;
-        let (cells, row) = (header.len(), StringRecord::new());
-        Ok(Source::Csv(Box::new(CsvSource { reader, columns, cells, row, is_complete, length })))
+        let table = TableReader::new(input.text()?, &first, unterminated_at).map_err(failed)?;
+        let columns = Columns::of(table.header(), &mapping.columns, &mapping.fixed).map_err(failed)?;
+        Ok(Source::Csv(Box::new(CsvSource { table, columns })))
     }
 }
 
@@ -358,41 +336,19 @@ fn json_words(error: &serde_json::Error) -> String {
 
 impl CsvSource {
     fn next<T>(&mut self, take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>) -> Next<T> {
-        loop {
-            let read = self.reader.read_record(&mut self.row);
-            // Without a line feed nobody can tell 12 from the beginning of 1234.
-            let is_cut_off = !self.is_complete && self.reader.position().byte() >= self.length;
-            let line = self.first_line(is_cut_off);
-            return match read {
-                Ok(false) => Next::End,
-                // Spreadsheets write their empty rows.
-                Ok(true) if self.row.iter().all(str::is_empty) => continue,
-                Ok(true) if is_cut_off => Next::CutOff(line, "the last line has no trailing newline".to_owned()),
-                Ok(true) => Next::Row(Row { line, record: csv_record(&self.columns, self.cells, &self.row, take) }),
-                Err(error) => match csv_words(error) {
-                    Err(error) => Next::Failed(error),
-                    Ok(why) if is_cut_off => Next::CutOff(line, why),
-                    Ok(why) => Next::Row(Row { line, record: Err(why) }),
-                },
-            };
+        let TableRow { line, cells, is_unterminated } = match self.table.next_row() {
+            Ok(Some(row)) => row,
+            Ok(None) => return Next::End,
+            Err(error) => return Next::Failed(error),
+        };
+        // Without a line feed nobody can tell 12 from the beginning of 1234.
+        if is_unterminated {
+            return Next::CutOff(line, "the last line has no trailing newline".to_owned());
         }
+        let cells = cells.map_err(|error| error.message);
+        let record = cells.and_then(|row| self.columns.check(row).and_then(|()| take(self.columns.written(row))));
+        Next::Row(Row { line, record })
     }
-
-    /// The line that the row which was just read begins on: the reader tells where it stands, and passes empty lines
-    /// over.
-    fn first_line(&self, is_cut_off: bool) -> u64 {
-        let inside = self.row.iter().map(|cell| cell.matches('\n').count() as u64).sum::<u64>();
-        self.reader.position().line().saturating_sub(inside + u64::from(!is_cut_off)).max(1)
-    }
-}
-
-/// What is wrong with a row; an error where the file cannot be read.
-fn csv_words(error: csv::Error) -> Result<String, std::io::Error> {
-    Ok(match error.into_kind() {
-        csv::ErrorKind::Io(error) => return Err(error),
-        csv::ErrorKind::Utf8 { .. } => "the row is not UTF-8; save the file as UTF-8".to_owned(),
-        _ => "the row cannot be read".to_owned(),
-    })
 }
 
 #[cfg(test)]

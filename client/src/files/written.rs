@@ -6,7 +6,7 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -34,18 +34,79 @@ pub struct Value<'a>(pub Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'a>, D::Error> {
-        let raw = <&'de RawValue>::deserialize(deserializer)?.get();
-        let text = match raw.as_bytes()[0] {
-            b'"' if !raw.contains('\\') => Cow::Borrowed(&raw[1..raw.len() - 1]),
-            b'"' => Cow::Owned(serde_json::from_str(raw).map_err(serde::de::Error::custom)?),
+        Value::of_raw(<&'de RawValue>::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}
+
+impl<'a> Value<'a> {
+    /// Reads a JSON string, number or `null`.
+    pub fn of_raw(raw: &'a RawValue) -> Result<Value<'a>, String> {
+        let raw = raw.get();
+        Ok(Value(match raw.as_bytes()[0] {
+            b'"' if !raw.as_bytes().contains(&b'\\') => Cow::Borrowed(&raw[1..raw.len() - 1]),
+            b'"' => Cow::Owned(serde_json::from_str(raw).map_err(|error| error.to_string())?),
             b'-' | b'0'..=b'9' => Cow::Borrowed(raw),
             b'n' => Cow::Borrowed(""),
-            _ => {
-                let found: String = raw.chars().take(20).collect();
-                return Err(serde::de::Error::custom(format!("expected a string or a number, not {found}")));
-            }
-        };
-        Ok(Value(text))
+            _ => return Err(format!("expected a string or a number, not {raw:.20}")),
+        }))
+    }
+}
+
+/// A record whose numbers and times are parsed, and whose texts are borrowed.
+#[derive(Clone, Debug)]
+pub struct RecordView<'r> {
+    pub id: &'r str,
+    pub account: AccountId,
+    pub service: &'r str,
+    pub usage_type: &'r str,
+    pub operation: &'r str,
+    pub region: &'r str,
+    /// Strictly sorted by name.
+    pub attributes: Vec<(&'r str, &'r str)>,
+    pub values: RecordValues,
+    pub corrects: Option<&'r str>,
+}
+
+impl<'r> RecordView<'r> {
+    pub fn of(record: &'r UsageRecord) -> RecordView<'r> {
+        RecordView {
+            id: &record.id,
+            account: record.account.clone(),
+            service: &record.service,
+            usage_type: &record.usage_type,
+            operation: &record.operation,
+            region: &record.region,
+            attributes: record.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            values: record.values(),
+            corrects: record.corrects.as_deref(),
+        }
+    }
+
+    /// See [`UsageRecord::check`].
+    pub fn check(&self) -> Result<(), Refusal> {
+        check_ids(self.id, self.corrects)?;
+        check_dimensions(self.service, self.usage_type, self.operation, self.region, &self.attributes)?;
+        check_times(self.values.start, self.values.end)
+    }
+
+    /// A copy that owns its texts.
+    pub fn to_record(&self) -> UsageRecord {
+        let RecordValues { quantity, start, end, amount, excess } = self.values;
+        UsageRecord {
+            id: self.id.to_owned(),
+            account: self.account.clone(),
+            service: self.service.to_owned(),
+            usage_type: self.usage_type.to_owned(),
+            operation: self.operation.to_owned(),
+            region: self.region.to_owned(),
+            attributes: self.attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+            corrects: self.corrects.map(str::to_owned),
+            quantity,
+            start,
+            end,
+            amount,
+            excess,
+        }
     }
 }
 
@@ -75,41 +136,51 @@ impl<'r> RecordTexts<'r> {
 
     /// The record after all checks that need no catalogue, or its verdict.
     pub fn checked(self) -> Result<UsageRecord, Refusal> {
-        let quantity = self.quantity;
-        let reason = || Excess::parse(quantity).map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
-        let record = self.record().map_err(|why| Refusal::new(reason(), why))?;
-        record.check().map(|()| record)
+        let view = self.view_or_refusal(None)?;
+        view.check().map(|()| view.to_record())
     }
 
     /// The record, or which field is wrong.
     pub fn record(self) -> Result<UsageRecord, String> {
-        fn needed<'v>(name: &str, value: &'v str) -> Result<&'v str, String> {
-            if value.is_empty() { Err(format!("{name} is missing")) } else { Ok(value) }
-        }
-        fn read<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, value: &str) -> Result<T, String> {
-            value.parse().map_err(|bad: T::Err| format!("{name}: {bad}"))
-        }
-        let some = |value: &str| (!value.is_empty()).then(|| value.to_owned());
-        let account = needed("account", self.account)?;
+        self.view().map(|view| view.to_record())
+    }
+
+    /// The parsed record, or which field is wrong.
+    pub fn view(self) -> Result<RecordView<'r>, String> {
+        self.parse(None)
+    }
+
+    /// The parsed record, or its verdict. A caller that has parsed the usage time already passes it as `start`.
+    pub fn view_or_refusal(self, start: Option<Timestamp>) -> Result<RecordView<'r>, Refusal> {
+        let quantity = self.quantity;
+        let reason = || Excess::parse(quantity).map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
+        self.parse(start).map_err(|why| Refusal::new(reason(), why))
+    }
+
+    fn parse(self, start: Option<Timestamp>) -> Result<RecordView<'r>, String> {
+        let RecordTexts { id, operation, region, mut attributes, .. } = self;
+        let some = |value: &'r str| (!value.is_empty()).then_some(value);
+        let needed = |name: &str, value: &'r str| some(value).ok_or_else(|| format!("{name} is missing"));
         let number = |name: &str, value: &str| Excess::parse(value).map_err(|bad| format!("{name}: {bad}"));
-        let (quantity, amount) =
-            (needed("quantity", self.quantity).and_then(|own| number("quantity", own)), some(self.amount));
-        let amount = amount.map(|value| number("amount", &value)).transpose();
-        Ok(UsageRecord {
-            id: self.id.to_owned(),
-            account: AccountId::new(account).map_err(|bad| format!("account: {bad}"))?,
-            service: needed("service", self.service)?.to_owned(),
-            usage_type: needed("usage_type", self.usage_type)?.to_owned(),
-            operation: self.operation.to_owned(),
-            region: self.region.to_owned(),
-            quantity: Quantity(quantity.clone()?.0),
-            start: read::<Timestamp>("start", needed("start", self.start)?)?,
-            end: some(self.end).map(|value| read("end", &value)).transpose()?,
-            attributes: self.attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
-            amount: amount.clone()?.map(|(value, _)| Money(value)),
-            excess: [quantity?.1, amount?.unwrap_or_default().1],
-            corrects: some(self.corrects),
-        })
+        let time = |name: &str, value: &str| value.parse::<Timestamp>().map_err(|bad| format!("{name}: {bad}"));
+
+        let account = AccountId::new(needed("account", self.account)?).map_err(|bad| format!("account: {bad}"))?;
+        let (service, usage_type) = (needed("service", self.service)?, needed("usage_type", self.usage_type)?);
+        let (quantity, excess) = number("quantity", needed("quantity", self.quantity)?)?;
+        let start = start.map_or_else(|| time("start", needed("start", self.start)?), Ok)?;
+        let end = some(self.end).map(|value| time("end", value)).transpose()?;
+        let amount = some(self.amount).map(|value| number("amount", value)).transpose()?;
+        let (amount, excess) = (amount.map(|(value, _)| Money(value)), [excess, amount.unwrap_or_default().1]);
+
+        // The last of two attributes with the same name wins.
+        if attributes.len() > 1 {
+            attributes.reverse();
+            attributes.sort_by_key(|(name, _)| *name);
+            attributes.dedup_by_key(|(name, _)| *name);
+        }
+        let (values, corrects) =
+            (RecordValues { quantity: Quantity(quantity), start, end, amount, excess }, some(self.corrects));
+        Ok(RecordView { id, account, service, usage_type, operation, region, attributes, values, corrects })
     }
 }
 

@@ -69,17 +69,12 @@ async fn what_cannot_be_known_is_told_before_anything_is_sent() {
     assert_eq!(pushing.push("some.jsonl", &some, &["--by-line"]).await, Exit::Ok);
     assert_eq!(pushing.counted(), (2, 2_000));
 
-    // Room for 200 ids.
+    // The memory for ids does not limit a file, because older ids move to disk.
     pushing.fake.world.lock().ids_bytes_max = 200 * reckoner_shard::usage::ids::ID_BYTES;
-    let many = |count: u32| (0..count).map(|id| with_id(&format!("m-{}", id % 250), "acme", "1")).collect::<String>();
-    assert_eq!(pushing.push("many.jsonl", &many(250), &[]).await, Exit::Failed, "more ids than are remembered");
-    assert_eq!(pushing.counted(), (2, 2_000));
-    assert_eq!(pushing.push("many.jsonl", &many(190), &[]).await, Exit::Ok);
-    let twice = many(190).repeat(2);
-    assert_eq!(pushing.push("twice.jsonl", &twice, &[]).await, Exit::Ok, "the same ids take no more room");
-    assert_eq!(pushing.counted(), (192, 192_000));
-    assert_eq!(pushing.push("many.jsonl", &many(250), &["--by-line"]).await, Exit::Ok, "the way out");
-    assert_eq!(pushing.counted(), (442, 442_000));
+    let many: String = (0..250).map(|id| with_id(&format!("m-{id}"), "acme", "1")).collect();
+    assert_eq!(pushing.push("many.jsonl", &many, &[]).await, Exit::Ok);
+    assert_eq!(pushing.push("twice.jsonl", &many.repeat(2), &[]).await, Exit::Ok);
+    assert_eq!(pushing.counted(), (252, 252_000));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

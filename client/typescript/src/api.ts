@@ -3,29 +3,6 @@
 import type { Call, Decimal, Documents, Instant, Int64, Quantity } from "./values.js";
 import { path } from "./values.js";
 
-/** An event in the feed, such as an issued bill or a received payment. */
-export interface Event {
-  /** The event's ID, in the form `evt_SLOT_GENERATION_NUMBER`. Webhooks for the event use the same ID. */
-  id: string;
-  /**
-   * The event's sequence number within its slot, starting at 1. Customers share slots, so one customer's event
-   * numbers have gaps.
-   */
-  number: Int64;
-  /** The event type, such as `payment.received`. */
-  type: string;
-  /** The time at which the event occurred. */
-  at: Instant;
-  /** The ID of the customer. Empty if the event does not relate to a customer. */
-  customer: string;
-  /** A human-readable description of the event, in one sentence. */
-  text: string;
-  /** The event's payload, identical to the `data` field of its webhook. */
-  data: unknown;
-  /** The event's journal postings, which sum to zero. A bill's income appears as a single posting, even if it is 0. */
-  postings: Array<JournalPosting>;
-}
-
 /** A checkpoint that records how much of an append-only file has been sent. */
 export interface FileMark {
   /** The number of lines sent so far. */
@@ -1540,6 +1517,29 @@ export interface JournalPosting {
   amount: Decimal;
   /** The currency, as an ISO 4217 code. */
   currency: string;
+}
+
+/** An event in the feed, such as an issued bill or a received payment. */
+export interface Event {
+  /** The event's ID, in the form `evt_SLOT_GENERATION_NUMBER`. Webhooks for the event use the same ID. */
+  id: string;
+  /**
+   * The event's sequence number within its slot, starting at 1. Customers share slots, so one customer's event
+   * numbers have gaps.
+   */
+  number: Int64;
+  /** The event type, such as `payment.received`. */
+  type: string;
+  /** The time at which the event occurred. */
+  at: Instant;
+  /** The ID of the customer. Empty if the event does not relate to a customer. */
+  customer: string;
+  /** A human-readable description of the event, in one sentence. */
+  text: string;
+  /** The event's payload, identical to the `data` field of its webhook. */
+  data: unknown;
+  /** The event's journal postings, which sum to zero. A bill's income appears as a single posting, even if it is 0. */
+  postings: Array<JournalPosting>;
 }
 
 /** A page of events. */

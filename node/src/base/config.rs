@@ -97,6 +97,8 @@ pub struct Config {
     pub disk_free_min_bytes: u64,
     /// Memory for the ids of producers without sequences, over all shards of the node, bytes.
     pub ids_bytes_max: u64,
+    /// Days for which record ids that have moved from memory to disk are kept.
+    pub ids_retention_days: u32,
     /// How long followers wait before an election, at least, milliseconds, after a leader was silent for twice that;
     /// heartbeats come three times as often. The same on every node. By default a leader may be silent for 2.5 s.
     pub election_timeout_ms: Option<u64>,
@@ -139,6 +141,7 @@ impl Default for Config {
             memory_max_bytes: 0,
             disk_free_min_bytes: 0,
             ids_bytes_max: 1 << 30,
+            ids_retention_days: 35,
             election_timeout_ms: None,
             cycle_interval_ms: 1_000,
             check_interval_ms: 600_000,
@@ -284,6 +287,7 @@ impl Config {
             ("records_in_flight_max", u64::from(self.records_in_flight_max)),
             ("bytes_in_flight_max", self.bytes_in_flight_max as u64),
             ("ids_bytes_max", self.ids_bytes_max),
+            ("ids_retention_days", u64::from(self.ids_retention_days)),
             ("jwt_lifetime_max_minutes", u64::from(self.jwt_lifetime_max_minutes)),
             ("cycle_interval_ms", self.cycle_interval_ms),
             ("stop_timeout_ms", self.stop_timeout_ms),

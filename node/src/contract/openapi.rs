@@ -28,7 +28,8 @@ fn document() -> Value {
         }
     }
     for (name, schema) in schemas {
-        document["components"]["schemas"][name] = schema;
+        let earlier = std::mem::replace(&mut document["components"]["schemas"][&name], schema);
+        assert!(earlier.is_null(), "by_hand.json and a proto file both define the schema {name}");
     }
     document
 }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_client::batch::buffer::RecordBuffer;
+use reckoner_client::intake::records::Records;
 use reckoner_client::proto::Position;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -14,6 +16,11 @@ use crate::base::error::ApiError;
 use crate::routing::context::Context;
 use crate::routing::directory;
 use crate::routing::rows::{self, Row};
+pub use crate::routing::usage::intake::unknown_account;
+use crate::routing::usage::intake::{Access, Intake};
+
+/// Producers of one request. Only CloudEvents can have several.
+const SOURCES_MAX: usize = 64;
 
 /// Admits so many rows of one call, which may be of several producers, by their number and the caller's rate.
 pub fn admit(caller: &Caller, rows: usize) -> Result<(), ApiError> {
@@ -31,9 +38,11 @@ pub async fn push(
     bytes: usize,
 ) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
     caller.check_producer(producer)?;
-    if epoch.is_some() {
-        caller.check_numbering()?;
+    if epoch.is_none() {
+        let (mut rows, buffer) = rows::list_of(&rows).of(rows::producer_in(producer)?);
+        return count(context, caller, &mut rows, buffer, bytes).await;
     }
+    caller.check_numbering()?;
     let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
     if caller.is_confined() {
         refuse_foreign(context, caller, &mut rows).await?;
@@ -41,12 +50,33 @@ pub async fn push(
     rows::push(context, producer, epoch, &rows).await
 }
 
-/// What a caller is told of an account that is nobody's, or somebody else's.
-pub fn unknown_account(account: &str, at: Timestamp) -> Refusal {
-    Refusal::new(
-        Reason::UnknownAccount,
-        format!("account '{account}' does not belong to any known customer at {at}; create the account first"),
-    )
+/// Counts admitted records with ids as far as the caller may send them, and answers a verdict for each. `buffer` holds
+/// the texts of those that have been read already, and `bytes` is their size.
+pub async fn count(
+    context: &Arc<Context>,
+    caller: &Caller,
+    records: &mut dyn Records,
+    buffer: RecordBuffer,
+    bytes: usize,
+) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+    let _permit = context.admission_of_rows.admit(records.count() as u32, bytes, None)?;
+    let may_see = |customer: &str| caller.may_see(customer);
+    let access = Access {
+        customers: caller.is_confined().then_some(&may_see),
+        producers: &|producer| caller.check_producer(producer).is_ok(),
+    };
+    let intake = Intake::prepare(context, records, buffer, access).await?;
+    let producers = intake.producers();
+    if producers.len() > SOURCES_MAX {
+        let detail = format!(
+            "the batch of events has {} different `source` values, but the limit is {SOURCES_MAX}; split it into \
+             smaller batches",
+            producers.len()
+        );
+        return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
+    }
+    producers.into_iter().try_for_each(|producer| caller.check_producer(producer))?;
+    intake.count().await
 }
 
 /// The directory is asked afresh: a cache would let a former owner send usage for an account that has moved.

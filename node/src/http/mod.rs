@@ -3,6 +3,7 @@
 
 mod body;
 mod changes;
+mod cloud_events;
 pub mod console;
 mod events;
 mod forward;

@@ -61,9 +61,8 @@ pub fn routes(gate: Arc<Gate>) -> Router {
 /// Answers one request.
 pub async fn answer(State(door): State<Door>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    let handlers = handlers_of(parts.uri.path());
-    let Some((_, handler)) = handlers.iter().find(|(verb, _)| parts.method == *verb) else {
-        let verbs: Vec<&str> = handlers.iter().map(|(verb, _)| *verb).collect();
+    let Some((_, handler)) = handlers_of(parts.uri.path()).find(|(verb, _)| parts.method == *verb) else {
+        let verbs: Vec<&str> = handlers_of(parts.uri.path()).map(|(verb, _)| verb).collect();
         if verbs.is_empty() {
             return Problem::unknown_path(parts.method.as_str(), parts.uri.path()).into_response();
         }
@@ -72,7 +71,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         return ([(header::ALLOW, verbs.join(", "))], problem).into_response();
     };
     let public = |kind, text: String| body::respond(&parts, StatusCode::OK, kind, text.into(), &[]);
-    let handler = by_type(*handler, &parts);
+    let handler = by_type(handler, &parts);
     let (name, call) = match handler {
         Handler::OpenApi => return public(JSON, openapi::TEXT.clone()),
         Handler::Authority => return public("application/x-pem-file", door.gate.context.secret.authority_pem()),
@@ -128,9 +127,9 @@ fn by_type(handler: Handler, parts: &Parts) -> Handler {
 }
 
 /// The methods of a path.
-fn handlers_of(path: &str) -> Vec<(&'static str, Handler)> {
-    let by_hand = BY_HAND.into_iter().filter(|(_, own, _)| *own == path).map(|(verb, _, handler)| (verb, handler));
+fn handlers_of(path: &str) -> impl Iterator<Item = (&'static str, Handler)> {
+    let by_hand = BY_HAND.into_iter().filter(move |(_, own, _)| *own == path).map(|(verb, _, handler)| (verb, handler));
     let routes = CALLS.iter().flat_map(|call| call.routes.iter().map(move |route| (call, route)));
-    let routes = routes.filter(|(_, route)| route.values(path).is_some());
-    by_hand.chain(routes.map(|(call, route)| (route.verb.as_str(), Handler::Contract(call, route)))).collect()
+    let routes = routes.filter(move |(_, route)| route.values(path).is_some());
+    by_hand.chain(routes.map(|(call, route)| (route.verb.as_str(), Handler::Contract(call, route))))
 }

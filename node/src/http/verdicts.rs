@@ -74,10 +74,24 @@ impl Options {
 
     /// The answer for these records.
     pub fn respond(&self, parts: &Parts, labels: &[Label], verdicts: &[Verdict], positions: &[Position]) -> Response {
+        self.respond_with(parts, &|at| (&labels[at].id, &labels[at].ignored), verdicts, positions)
+    }
+
+    /// The same, where `label` gives the id and the ignored fields of the record at a position.
+    pub fn respond_with<'l>(
+        &self,
+        parts: &Parts,
+        label: &dyn Fn(usize) -> (&'l str, &'l [String]),
+        verdicts: &[Verdict],
+        positions: &[Position],
+    ) -> Response {
         let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new() };
-        for (index, (Label { id, ignored }, verdict)) in labels.iter().zip(verdicts).enumerate() {
+        for equal in verdicts.chunk_by(|one, next| one == next) {
+            *answer.counts.entry(equal[0].word()).or_default() += equal.len() as u32;
+        }
+        for (index, verdict) in verdicts.iter().enumerate() {
+            let (id, ignored) = label(index);
             let refusal = if let Verdict::Refused(refusal) = verdict { Some(refusal) } else { None };
-            *answer.counts.entry(verdict.word()).or_default() += 1;
             if refusal.is_some() || !ignored.is_empty() || !self.only_problems {
                 let (reason, detail) = refusal.map(|refusal| (refusal.reason.code(), refusal.detail.as_str())).unzip();
                 answer.events.push(Entry { index, id, verdict: verdict.word(), reason, detail, ignored });

@@ -163,12 +163,16 @@ pub async fn are_here(resources: &Arc<Resources>, ids: Vec<ContentId>) -> bool {
 /// Lets the content's shard search all its bills: damage seldom takes only one, and health has to name what is lost.
 fn note_damage(resources: &Resources, id: &ContentId) {
     if let Some(map) = resources.meta.map() {
-        resources.damaged_shards.send_if_modified(|shards| shards.insert(map.shard_of(id.slot)));
+        // The id of a run does not say which shard it belongs to.
+        for shard in if id.is_id_run() { map.shards() } else { vec![map.shard_of(id.slot)] } {
+            resources.damaged_shards.send_if_modified(|shards| shards.insert(shard));
+        }
     }
 }
 
 fn nowhere(id: &ContentId) -> String {
-    format!("no reachable node has the bill or archive {} of {}", hex(&id.hash), id.cycle)
+    let kind = if id.is_id_run() { "file of record ids" } else { "bill or archive" };
+    format!("no reachable node has the {kind} {} of {}", hex(&id.hash), id.cycle)
 }
 
 /// A content from this node's disk, or else from another node, and then kept here.

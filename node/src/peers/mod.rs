@@ -9,6 +9,7 @@ pub mod cluster_time;
 pub mod contents;
 pub mod feed;
 pub mod history;
+pub mod id_search;
 pub mod payment_pages;
 pub mod rebuild_queue;
 pub mod resources;

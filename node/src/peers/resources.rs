@@ -30,6 +30,7 @@ use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
+use crate::store::run_index::RunIndexes;
 use crate::store::write_behind::WriteBehind;
 use crate::tables::group::Meta;
 use crate::tables::waits::{Turns, Waits};
@@ -62,6 +63,7 @@ pub struct Resources {
     pub stores: Arc<Probes>,
     pub blobs: Arc<dyn BlobStore>,
     pub bills: Arc<WriteBehind>,
+    pub run_indexes: RunIndexes,
     pub catalogues: Arc<Catalogues>,
     /// Whether there is room on the disks of this node and of others.
     pub disks: Disks,

@@ -31,6 +31,7 @@ use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::machine::totals::Totals;
+use reckoner_shard::usage::id_runs::IdRun;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -102,6 +103,8 @@ pub struct DueNow {
     pub levels: (Vec<Command>, Vec<LevelRecord>),
     /// Version of the machine.
     pub machine: u32,
+    /// When the retention period began for the run of record ids that expires first.
+    pub ids_retained_from: Option<Timestamp>,
 }
 
 /// A view with the place in the log that it contains.
@@ -156,6 +159,8 @@ pub struct Parts {
     pub(super) halted: Arc<Mutex<Vec<(AccountId, u64)>>>,
     /// The machine version of the applied state.
     pub(super) machine_version: Arc<AtomicU32>,
+    /// Whether the applied state has record ids on disk.
+    pub(super) has_id_runs: Arc<AtomicBool>,
     /// Cycles whose bills could not be made, with the reasons.
     pub(super) unbillable: Arc<Mutex<BTreeMap<(AccountId, CycleId), String>>>,
 }
@@ -202,6 +207,7 @@ impl ActorState {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
         }
         self.begin_folds(cut);
+        self.parts.has_id_runs.store(!self.state.id_runs().runs.is_empty(), Ordering::Relaxed);
         if self.position.index >= self.counted_at + LIMITS_EVERY || self.parts.limits.load().is_empty() {
             self.counted_at = self.position.index;
             self.parts.limits.store(Arc::new(self.state.limits()));
@@ -430,7 +436,8 @@ impl ActorState {
         let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
         let thresholds = if with_thresholds { state.thresholds(now) } else { Vec::new() };
         let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
-        DueNow { due, plain, thresholds, levels, machine: state.machine() }
+        let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
+        DueNow { due, plain, thresholds, levels, machine: state.machine(), ids_retained_from }
     }
 
     fn read(&mut self, slots: Option<&[Slot]>) -> Read {
@@ -514,6 +521,7 @@ pub async fn start(
         waiting_bills: Arc::default(),
         wake,
         begun: Arc::default(),
+        has_id_runs: Arc::default(),
         epochs: Arc::default(),
         limits: Arc::default(),
         telling: Arc::new(std::array::from_fn(|_| tokio::sync::Mutex::default())),

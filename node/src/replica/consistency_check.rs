@@ -19,6 +19,7 @@ use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::digest::{Difference, Digest};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::completeness::Completeness;
@@ -351,7 +352,8 @@ impl ConsistencyCheck {
         }
         let (begun, mut read_bytes) = (Instant::now(), 0);
         // A slot at a time: listing a whole month costs more than reading a part of it.
-        let parts = cycles.into_iter().flat_map(|cycle| view.slots.keys().map(move |slot| (cycle, Slot(*slot))));
+        let slots = || view.slots.keys().copied().map(Slot).chain([ID_RUN_SLOT]);
+        let parts = cycles.into_iter().flat_map(|cycle| slots().map(move |slot| (cycle, slot)));
         let parts: Vec<_> = parts.filter(|part| from.is_none_or(|last| *part >= (last.cycle, last.slot))).collect();
         for (cycle, slot) in parts {
             let of_slot = Arc::new(view.only(&[slot]));

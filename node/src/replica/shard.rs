@@ -15,7 +15,7 @@ use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::codec;
-use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome};
+use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
 use reckoner_shard::machine::epochs::TOLD_FOR;
 use reckoner_shard::machine::limits::Limit;
 use reckoner_shard::machine::totals::Totals;
@@ -114,6 +114,11 @@ impl Shard {
         self.parts.machine_version.load(Ordering::Relaxed)
     }
 
+    /// Whether this replica has been seen to have record ids on disk. It is a hint: applying a batch checks it.
+    pub fn has_id_runs(&self) -> bool {
+        self.parts.has_id_runs.load(Ordering::Relaxed)
+    }
+
     /// Cycles whose bills could not be made, with the reasons.
     pub fn unbillable(&self) -> BTreeMap<(AccountId, CycleId), String> {
         self.parts.unbillable.lock().clone()
@@ -186,14 +191,25 @@ impl Shard {
 
     /// Proposes a batch of usage as it came. Only the leader can.
     pub async fn push(&self, batch: &[u8]) -> Result<AppliedProposal, Error> {
+        let entry =
+            codec::encode_usage_entry(self.usage_stamp().await?, self.parts.resources.draws.generation(), batch);
+        self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
+    }
+
+    /// The same with the leader's notes, once the shard has machine version 2.
+    pub async fn push_noted(&self, notes: &UsageNotes, batch: &[u8]) -> Result<AppliedProposal, Error> {
+        let (stamp, generation) = (self.usage_stamp().await?, self.parts.resources.draws.generation());
+        let entry = codec::encode_noted_usage_entry(stamp, generation, notes, batch);
+        self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
+    }
+
+    async fn usage_stamp(&self) -> Result<Timestamp, Error> {
         let reading = match self.reading() {
             // A clock jumped: usage waits no longer than it takes to ask.
             None if self.leads() => self.reading_closely().await,
             reading => reading,
         };
-        let stamp = self.stamp(reading)?;
-        let entry = codec::encode_usage_entry(stamp, self.parts.resources.draws.generation(), batch);
-        self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
+        self.stamp(reading)
     }
 
     /// Proposes commands under this node's stamp. Where they may not enter the log, the answer is why.

@@ -9,6 +9,8 @@ use reckoner_raft::group::Group;
 use reckoner_shard::base::id::ShardId;
 use tokio::sync::Notify;
 
+use super::usage::grouping::RequestGroups;
+use super::usage::route_cache::RouteCache;
 use crate::peers::resources::Resources;
 use crate::replica::registry::ReplicaRegistry;
 use crate::replica::shard::Shard;
@@ -17,6 +19,8 @@ use crate::replica::shard::Shard;
 pub struct Context {
     pub resources: Arc<Resources>,
     pub shards: Arc<Shards>,
+    pub routes: RouteCache,
+    pub grouping: RequestGroups,
 }
 
 impl Deref for Context {

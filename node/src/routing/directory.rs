@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use reckoner_shard::account::directory::Membership;
 use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::placement::slot_of;
 
 use super::context::Context;
-use super::shard_client::{self, Freshness};
+use super::shard_client;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{AccountMembers, Member, MembersRequest};
@@ -18,18 +19,16 @@ use crate::base::internal::{AccountMembers, Member, MembersRequest};
 /// Accounts of one question to another node.
 const ASKED_MAX: usize = 10_000;
 
-/// For more accounts, one view of their whole shard costs less than a view of each one's slot.
-const ONE_BY_ONE_MAX: usize = 100;
-
 /// Memberships of each account, in order; `fresh`: as of now rather than as far as a replica is.
 pub async fn memberships(
     context: &Arc<Context>,
     accounts: &[AccountId],
     fresh: bool,
 ) -> Result<Vec<Vec<Membership>>, ApiError> {
+    let map = shard_client::map(context)?;
     let mut by_shard: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();
     for (at, account) in accounts.iter().enumerate() {
-        by_shard.entry(shard_client::shard_of(context, slot_of(account.as_str()))?).or_default().push(at);
+        by_shard.entry(map.shard_of(slot_of(account.as_str()))).or_default().push(at);
     }
     let mut all = vec![Vec::new(); accounts.len()];
     for (shard, indexes) in by_shard {
@@ -53,20 +52,14 @@ pub async fn here(
     fresh: bool,
 ) -> Result<Vec<Vec<Membership>>, ApiError> {
     let shard = shard_client::replica(context, id)?;
-    if let Some(first) = accounts.first().filter(|_| fresh) {
-        shard_client::read(context, id, Some(slot_of(first.as_str())), Freshness::Linearizable).await?;
+    if fresh {
+        shard_client::read_index(context, &shard).await?;
     }
-    let view_of = async |slot| shard.view(slot).await.map_err(|error| ApiError::of_group(error, id.0, 0));
-    let whole = if accounts.len() > ONE_BY_ONE_MAX { Some(view_of(None).await?.view) } else { None };
     let mut all = Vec::with_capacity(accounts.len());
-    for account in accounts {
-        let slot = slot_of(account.as_str());
-        let view = match &whole {
-            Some(whole) => whole.clone(),
-            None => view_of(Some(slot)).await?.view,
-        };
-        view.check_owned(slot)?;
-        all.push(view.slot(slot).map(|slot| slot.memberships(account)).unwrap_or_default());
+    for accounts in accounts.chunks(shard_client::INSPECTED_MAX).map(<[AccountId]>::to_vec) {
+        let found = shard.inspect(move |state| accounts.iter().map(|own| state.memberships(own)).collect());
+        let found: Result<Vec<_>, Refusal> = found.await.map_err(|error| ApiError::of_group(error, id.0, 0))?;
+        all.extend(found?);
     }
     Ok(all)
 }

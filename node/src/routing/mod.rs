@@ -9,3 +9,4 @@ pub mod recall;
 pub mod roster;
 pub mod rows;
 pub mod shard_client;
+pub mod usage;

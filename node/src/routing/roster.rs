@@ -1,6 +1,7 @@
 //! Every hierarchy of the cluster, shard by shard, from this node's replicas or from nodes that have others: for lists,
 //! for bill runs, and for what a client has to know of a root.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,13 +9,13 @@ use prost::Message as _;
 use reckoner_client::proto::{Cycle, Hierarchy, Version};
 use reckoner_raft::machine::Position;
 use reckoner_shard::account::tree::Hierarchy as Tree;
-use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
 use reckoner_shard::machine::plain_close::PlainStanding;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::roots::Root;
-use reckoner_shard::machine::state::{Blobs as _, newest};
+use reckoner_shard::machine::state::{Blobs as _, CatalogueVersion, State, newest};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::time::{Instant, sleep};
 
@@ -264,12 +265,46 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
 /// The newest version of its catalogue that is a root's.
 fn newest_catalogue(view: &View, root: &AccountId) -> Option<Version> {
     let hierarchy = view.hierarchy(root).ok()?;
-    let newest = newest(view.catalogues.get(&hierarchy.catalogue)?, root)?;
-    Some(Version {
-        name: hierarchy.catalogue.to_string(),
-        version: u32::try_from(newest.version).unwrap_or(u32::MAX),
-        hash: newest.hash.to_vec().into(),
-    })
+    Some(version_out(&hierarchy.catalogue, newest(view.catalogues.get(&hierarchy.catalogue)?, root)?))
+}
+
+fn version_out(name: &CatalogueName, version: &CatalogueVersion) -> Version {
+    let (number, hash) = (u32::try_from(version.version).unwrap_or(u32::MAX), version.hash.to_vec().into());
+    Version { name: name.to_string(), version: number, hash }
+}
+
+/// The newest catalogue version that each root's shard has activated; absent for a root that is nowhere.
+pub async fn newest_catalogues(
+    context: &Arc<Context>,
+    roots: BTreeSet<AccountId>,
+    fresh: bool,
+) -> Result<BTreeMap<AccountId, Version>, ApiError> {
+    let map = shard_client::map(context)?;
+    let mut by_shard: BTreeMap<ShardId, Vec<AccountId>> = BTreeMap::new();
+    for root in roots {
+        by_shard.entry(map.shard_of(slot_of(root.as_str()))).or_default().push(root);
+    }
+    let mut newest = Vec::new();
+    for (id, roots) in by_shard {
+        let Some(shard) = context.shards.get(id) else {
+            let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
+            let part =
+                of(context, id, &asked, if fresh { Freshness::Linearizable } else { Freshness::AtLeast(0) }).await?;
+            newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, *row.catalogue?))));
+            continue;
+        };
+        if fresh {
+            shard_client::read_index(context, &shard).await?;
+        }
+        for roots in roots.chunks(shard_client::INSPECTED_MAX).map(<[AccountId]>::to_vec) {
+            let find = move |state: &State| -> Vec<_> {
+                let version = |root: &AccountId| state.newest_catalogue(root).map(|(name, own)| version_out(name, own));
+                roots.into_iter().filter_map(|root| version(&root).map(|version| (root, version))).collect()
+            };
+            newest.extend(shard.inspect(find).await.map_err(|error| ApiError::of_group(error, id.0, 0))?);
+        }
+    }
+    Ok(newest.into_iter().collect())
 }
 
 /// A hierarchy in short.

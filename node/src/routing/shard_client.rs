@@ -15,6 +15,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::placement::ShardMap;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
@@ -33,6 +34,9 @@ pub const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a read waits for a shard that is being opened; a million counters take less.
 const OPEN_PATIENCE: Duration = Duration::from_millis(900);
 
+/// Accounts that are looked up in a shard's state at once, while its usage waits: under a millisecond.
+pub(super) const INSPECTED_MAX: usize = 1_000;
+
 /// Between two attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -50,9 +54,12 @@ pub enum Freshness {
 
 /// The shard that owns `slot`.
 pub fn shard_of(context: &Context, slot: Slot) -> Result<ShardId, ApiError> {
-    let map =
-        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
-    Ok(map.shard_of(slot))
+    Ok(map(context)?.shard_of(slot))
+}
+
+/// The shard map as this node knows it.
+pub fn map(context: &Context) -> Result<ShardMap, ApiError> {
+    context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))
 }
 
 /// The shard's replica here.

@@ -1,8 +1,9 @@
-//! BillStore: bills and archived counters of closed cycles, by cycle, slot and hash. Which of them belongs to which
-//! payer and number is the shard's to know; this store only keeps what the shard's state names.
+//! BillStore: bills, archived counters of closed cycles and runs of record ids, by cycle, slot and hash. Which of them
+//! belongs to which payer and number is the shard's to know; this store only keeps what the shard's state names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::contents::ContentId;
 
 use super::database::DiskAccess;
+use super::id_runs::RunFiles;
 use super::packs::{Copies, Extent, PackStore};
 
 /// Files that are open at a time: the month that is closed, its corrections, and what readers look up. So memory does
@@ -61,6 +63,16 @@ pub trait BillStore: Send + Sync + 'static {
 
     /// Makes everything that was put durable.
     fn flush(&self) -> io::Result<()>;
+
+    /// Parts of a run of record ids, which the caller must check.
+    fn read_id_run(&self, id: &ContentId, parts: &[Range<usize>]) -> io::Result<Option<Vec<Bytes>>> {
+        Ok(self.get(id)?.map(|run| parts.iter().map(|part| run.slice(part.clone())).collect()))
+    }
+
+    /// Deletes runs of record ids that have not been `needed` for two sweeps, and returns their number.
+    fn sweep_id_runs(&self, _needed: &BTreeSet<Hash>) -> io::Result<usize> {
+        Ok(0)
+    }
 }
 
 /// Takes contents until they have `bytes_max` together.
@@ -85,6 +97,7 @@ pub struct DiskBills {
     folder: PathBuf,
     disk: DiskAccess,
     cycles: Mutex<BTreeMap<CycleId, Arc<Cycle>>>,
+    id_runs: RunFiles,
     /// Counts uses, so that the file that was not used for longest is closed first.
     uses: AtomicU64,
 }
@@ -100,7 +113,8 @@ impl DiskBills {
     /// Opens the store in `folder`; a cycle's file is opened when it is used.
     pub fn open(folder: &Path, disk: DiskAccess) -> io::Result<Self> {
         std::fs::create_dir_all(folder)?;
-        Ok(Self { folder: folder.to_owned(), disk, cycles: Mutex::default(), uses: AtomicU64::new(0) })
+        let id_runs = RunFiles::new(folder.join("ids"), disk.clone());
+        Ok(Self { folder: folder.to_owned(), disk, id_runs, cycles: Mutex::default(), uses: AtomicU64::new(0) })
     }
 
     /// The packs of a cycle; `None` where there are none and none are to be made.
@@ -131,11 +145,16 @@ impl DiskBills {
         &self,
         ids: &[ContentId],
         read: fn(&PackStore, &[Extent], &ContentId) -> T,
+        of_id_run: fn(io::Result<Option<Bytes>>) -> T,
     ) -> impl Iterator<Item = T> {
         ids.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot)).flat_map(move |some| {
-            let packs = self.packs(some[0].cycle, false).ok().flatten();
+            let packs = if some[0].is_id_run() { None } else { self.packs(some[0].cycle, false).ok().flatten() };
             let open = packs.and_then(|packs| Some((packs.index(some[0].slot).ok()?, packs)));
-            some.iter().map(move |id| open.as_ref().map_or_else(T::default, |(index, packs)| read(packs, index, id)))
+            some.iter().map(move |id| match &open {
+                Some((index, packs)) => read(packs, index, id),
+                None if id.is_id_run() => of_id_run(self.id_runs.get(&id.hash)),
+                None => T::default(),
+            })
         })
     }
 
@@ -161,7 +180,11 @@ impl BillStore for DiskBills {
     fn put(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
         let mut by_slot: BTreeMap<(CycleId, Slot), Vec<(Hash, Bytes)>> = BTreeMap::new();
         for (id, bytes) in contents {
-            by_slot.entry((id.cycle, id.slot)).or_default().push((id.hash, bytes));
+            if !id.is_id_run() {
+                by_slot.entry((id.cycle, id.slot)).or_default().push((id.hash, bytes));
+            } else if !self.id_runs.has(&id.hash)? {
+                self.id_runs.put(&id.hash, &bytes)?;
+            }
         }
         for ((cycle, slot), contents) in by_slot {
             self.packs(cycle, true)?.expect("it is made").put(slot, contents)?;
@@ -170,6 +193,9 @@ impl BillStore for DiskBills {
     }
 
     fn get(&self, id: &ContentId) -> io::Result<Option<Bytes>> {
+        if id.is_id_run() {
+            return self.id_runs.get(&id.hash);
+        }
         match self.packs(id.cycle, false)? {
             Some(packs) => packs.get(id.slot, &id.hash),
             None => Ok(None),
@@ -177,11 +203,15 @@ impl BillStore for DiskBills {
     }
 
     fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
-        up_to(bytes_max, self.each(ids, |packs, index, id| packs.read(index, &id.hash).ok()?), length)
+        up_to(bytes_max, self.each(ids, |packs, index, id| packs.read(index, &id.hash).ok()?, |run| run.ok()?), length)
     }
 
     fn verify(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Copies> {
-        let copies = self.each(ids, |packs, index, id| packs.verify(id.slot, index, &id.hash));
+        let of_id_run = |run: io::Result<Option<Bytes>>| match run {
+            Ok(run) => Copies { sound: run.is_some().into(), damaged: 0, bytes: length(&run) as u64 },
+            Err(_) => Copies { damaged: 1, ..Copies::default() },
+        };
+        let copies = self.each(ids, |packs, index, id| packs.verify(id.slot, index, &id.hash), of_id_run);
         let copies = up_to(bytes_max, copies, |own| own.bytes as usize);
 
         // Checks go through all bills in turn, and nobody waits for the same ones again.
@@ -193,6 +223,12 @@ impl BillStore for DiskBills {
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {
         let mut missing = Vec::new();
         for some in wanted.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot)) {
+            if some[0].is_id_run() {
+                for id in some {
+                    missing.extend((!self.id_runs.has(&id.hash)?).then_some(id));
+                }
+                continue;
+            }
             let known = match self.packs(some[0].cycle, false)? {
                 Some(packs) => packs.hashes(some[0].slot)?,
                 None => Default::default(),
@@ -203,7 +239,18 @@ impl BillStore for DiskBills {
     }
 
     fn mend(&self, id: &ContentId, bytes: Bytes) -> io::Result<()> {
+        if id.is_id_run() {
+            return self.id_runs.put(&id.hash, &bytes);
+        }
         self.packs(id.cycle, true)?.expect("it is made").mend(id.slot, id.hash, bytes)
+    }
+
+    fn read_id_run(&self, id: &ContentId, parts: &[Range<usize>]) -> io::Result<Option<Vec<Bytes>>> {
+        self.id_runs.read(&id.hash, parts)
+    }
+
+    fn sweep_id_runs(&self, needed: &BTreeSet<Hash>) -> io::Result<usize> {
+        self.id_runs.sweep(needed)
     }
 
     fn flush(&self) -> io::Result<()> {
@@ -241,6 +288,8 @@ impl BillStore for MemoryBills {
 
 #[cfg(test)]
 mod tests {
+    use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
+
     use super::*;
 
     fn content(month: u8, slot: u16) -> (ContentId, Bytes) {
@@ -252,7 +301,8 @@ mod tests {
     #[test]
     fn both_twins_behave_alike() {
         let check = |store: &dyn BillStore| {
-            let all: Vec<_> = (1..=12).flat_map(|month| [content(month, 1), content(month, 2)]).collect();
+            let all: Vec<_> =
+                (1..=12).flat_map(|month| [1, 2, ID_RUN_SLOT.0].map(|slot| content(month, slot))).collect();
             store.put(all.clone()).unwrap();
             store.put(all[..3].to_vec()).unwrap();
             store.flush().unwrap();

@@ -1,12 +1,14 @@
 //! Contents that a machine has made and that are not on disk yet. A shard never waits for them: until its next snapshot
 //! the log makes them again, so only that snapshot has to wait.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reckoner_shard::base::hash::Hash;
 use reckoner_shard::machine::contents::ContentId;
 
 use super::bills::BillStore;
@@ -45,7 +47,7 @@ impl WriteBehind {
         let new = self.store.missing(&ids)?;
         self.store.put(queued.clone().into_iter().collect())?;
         // A page leads to the bills of many customers. With a second copy, a node alone survives a bad sector in it.
-        new.iter().try_for_each(|id| self.store.mend(id, queued[id].clone()))?;
+        new.iter().filter(|id| !id.is_id_run()).try_for_each(|id| self.store.mend(id, queued[id].clone()))?;
         self.store.flush()?;
         self.queue.lock().retain(|id, _| !queued.contains_key(id));
         Ok(())
@@ -91,6 +93,18 @@ impl BillStore for WriteBehind {
 
     fn flush(&self) -> io::Result<()> {
         self.store.flush()
+    }
+
+    fn read_id_run(&self, id: &ContentId, parts: &[Range<usize>]) -> io::Result<Option<Vec<Bytes>>> {
+        let queued = self.queue.lock().get(id).cloned();
+        match queued {
+            Some(run) => Ok(Some(parts.iter().map(|part| run.slice(part.clone())).collect())),
+            None => self.store.read_id_run(id, parts),
+        }
+    }
+
+    fn sweep_id_runs(&self, needed: &BTreeSet<Hash>) -> io::Result<usize> {
+        self.store.sweep_id_runs(needed)
     }
 }
 

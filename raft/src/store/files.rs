@@ -52,7 +52,7 @@ pub(crate) fn replace_with(dir: &Path, name: &str, write: impl FnOnce(&mut File)
 }
 
 /// Makes `dir` and whatever is missing above it, durably.
-pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
+pub fn create_dir(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }

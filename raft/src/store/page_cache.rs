@@ -41,7 +41,7 @@ impl CacheTail {
 }
 
 /// Lets a whole file go that is on disk.
-pub(super) fn evict_all(file: &File) {
+pub fn evict_all(file: &File) {
     evict(file, 0, file.metadata().map_or(0, |own| own.len()));
 }
 

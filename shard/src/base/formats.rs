@@ -9,7 +9,8 @@ use std::fmt;
 /// a stored log, cycle or bill can name it. The tests replay a golden log of each.
 ///
 /// Version 2 limits a refund by the gross amounts that later bills have paid back
-/// (`billing/adjustments/refund/charges.rs`).
+/// (`billing/adjustments/refund/charges.rs`), and moves record ids to disk instead of dropping them
+/// (`machine/metering/sealing.rs`).
 pub const MACHINE_VERSION: u32 = 2;
 
 /// The versions of one encoding that released programs have written.
@@ -25,6 +26,9 @@ pub const ENTRY: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
 /// Batches of usage records.
 pub const USAGE_BATCH: FormatRange = FormatRange { oldest: 1, newest: 1 };
+
+/// Runs of record ids on disk.
+pub const ID_RUN: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
 /// Parts of a snapshot.
 pub const SNAPSHOT_PART: FormatRange = FormatRange { oldest: 2, newest: 2 };

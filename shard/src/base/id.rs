@@ -33,7 +33,8 @@ pub fn check_name(kind: &'static str, value: &str) -> Result<(), BadId> {
     if value.len() > NAME_BYTES_MAX {
         return Err(BadId::TooLong { kind, bytes: value.len() });
     }
-    if value.chars().any(char::is_control) || value.trim() != value {
+    let is_simple = value.bytes().all(|byte| byte.is_ascii_graphic());
+    if !is_simple && (value.chars().any(char::is_control) || value.trim() != value) {
         return Err(BadId::BadCharacter { kind, value: value.escape_debug().to_string() });
     }
     Ok(())

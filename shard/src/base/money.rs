@@ -58,6 +58,11 @@ pub fn without_exponent(value: &str) -> Cow<'_, str> {
 
 /// Reads a decimal string as an integer at `scale`, exactly: no rounding, at most 28 digits.
 pub fn parse_scaled(value: &str, scale: u32) -> Result<i128, BadNumber> {
+    // Most quantities are whole numbers, and 18 digits at 18 decimals cannot overflow.
+    if (1..=18).contains(&value.len()) && scale <= 18 && value.bytes().all(|byte| byte.is_ascii_digit()) {
+        let whole = value.bytes().fold(0, |whole, digit| whole * 10 + u64::from(digit - b'0'));
+        return Ok(i128::from(whole) * power_of_ten(scale));
+    }
     let form = || BadNumber::Form { value: value.chars().take(64).collect() };
     let plain = without_exponent(value);
     let digits = plain.strip_prefix('-').unwrap_or(&plain);

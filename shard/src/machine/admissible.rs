@@ -59,6 +59,7 @@ fn is_leaders_own(command: &Command) -> bool {
             | Command::HandOverLevels { .. }
             | Command::ForgetLevelRecords { .. }
             | Command::UpgradeStateMachine { .. }
+            | Command::ExpireIds { .. }
             | Command::Tick
     )
 }

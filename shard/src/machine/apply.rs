@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, TransferStep};
+use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, TransferStep, UsageNotes};
 use super::customers::catalogues::needed_blob;
 use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, State};
@@ -52,7 +52,8 @@ impl State {
 
         let mut effects = Vec::new();
         let outcome = match *entry {
-            Entry::Usage { batch, .. } => Outcome::Usage(self.ingest(batch)),
+            Entry::Usage { batch, .. } => Outcome::Usage(self.ingest(batch, &UsageNotes::default(), &mut effects)),
+            Entry::NotedUsage { batch, ref notes, .. } => Outcome::Usage(self.ingest(batch, notes, &mut effects)),
             Entry::Commands { generation, ref commands, .. } => {
                 let one = |command| {
                     let mut done = self.command_as_part(command, generation, &mut effects);
@@ -158,6 +159,7 @@ impl State {
             Command::ForgetLevelRecords { slot, numbers } => self.forget_level_records(*slot, numbers, generation),
 
             // The rest maintain the state machine itself.
+            Command::ExpireIds { before } => Ok(self.expire_ids(*before)),
             Command::Tick => Ok(Done::Changed),
             Command::UpgradeStateMachine { version } => Ok(self.upgrade(*version)),
             Command::Digest => {
@@ -179,11 +181,12 @@ impl State {
     }
 
     /// Versions only rise.
-    fn upgrade(&mut self, version: u32) -> Done {
+    pub(super) fn upgrade(&mut self, version: u32) -> Done {
         if version <= self.machine {
             return Done::Unchanged;
         }
         self.machine = version;
+        self.recount_ids();
         self.resume_halted();
         Done::Changed
     }
@@ -251,6 +254,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::VerifySlots { .. }
         | Command::FinishMigration { .. }
         | Command::ForgetLevelRecords { .. }
+        | Command::ExpireIds { .. }
         | Command::Tick
         | Command::Digest
         | Command::UpgradeStateMachine { .. } => Vec::new(),

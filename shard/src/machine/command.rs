@@ -14,6 +14,7 @@ use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
 use crate::placement::SlotRange;
+use crate::usage::id_runs::IdFindings;
 
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
 /// behind it.
@@ -98,6 +99,25 @@ pub enum Command {
     Digest,
     /// From this entry on the machine behaves as this version says. Proposed once every replica supports it.
     UpgradeStateMachine { version: u32 },
+    /// Drops the runs of record ids that were sealed before this time and hold only usage from before it.
+    ExpireIds { before: Timestamp },
+}
+
+/// What the leader adds to a batch of usage, since machine version 2.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UsageNotes {
+    pub findings: IdFindings,
+    /// The segments to count, by position in the batch, ascending. Empty means all.
+    pub only: Vec<u32>,
+    /// The sender has no use for series numbers, so the verdict leaves them out.
+    pub is_brief: bool,
+}
+
+impl UsageNotes {
+    /// Whether the segment at this position is to be counted.
+    pub fn includes(&self, segment: u32) -> bool {
+        self.only.is_empty() || self.only.binary_search(&segment).is_ok()
+    }
 }
 
 /// Customers of one account each, who begin in the same month on the same terms.
@@ -348,7 +368,7 @@ pub enum Effect {
     PlainCut { slot: Slot },
     /// Their bills have numbers: what was remembered of their fold is no longer needed.
     PlainBilled { slot: Slot },
-    /// A page of history or an archive has left memory. It must be on disk before the next snapshot is.
+    /// A page of history, an archive or a run of ids has left memory. It must be on disk before the next snapshot.
     ContentMade { slot: Slot, cycle: CycleId, hash: Hash, bytes: Vec<u8> },
     /// Slots have come as a whole: what their bills and archives are must be at hand before they are settled.
     SlotsVerified { id: u64 },

@@ -7,6 +7,7 @@ use super::encoding::snapshot_slot::write_slot_with_checksums;
 use super::query::View;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
+use crate::usage::id_runs::ID_RUN_SLOT;
 
 /// What a shard is at one index, in hashes: equal on every replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +67,7 @@ impl View {
 
     /// The hash of everything that belongs to no slot.
     pub fn rest_hash(&self) -> Hash {
-        self.only(&[]).hash()
+        self.only(&[ID_RUN_SLOT]).hash()
     }
 
     /// All of it at once; a walk over the whole state.

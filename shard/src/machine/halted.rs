@@ -22,7 +22,6 @@ use super::state::{Blobs, LiveSlot, RootRow, SlotData, State};
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
-use crate::usage::id_shares::IdShares;
 use crate::usage::segment::Segment;
 
 impl State {
@@ -108,11 +107,8 @@ impl State {
         (self.identity, self.machine) = (before.identity.clone(), before.machine);
         (self.catalogues, self.pending) = (before.catalogues.clone(), before.pending.clone());
         (self.migrations, self.promoted) = (before.migrations.clone(), None);
-        (self.epochs, self.id_memory) = (before.epochs.clone(), IdShares::default());
-        let leaving = &self.migrations.leaving;
-        for live in self.slots.iter().flatten().filter(|live| !leaving.contains_key(&live.data.slot.0)) {
-            self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
-        }
+        (self.epochs, self.id_runs) = (before.epochs.clone(), before.id_runs.clone());
+        self.recount_ids();
     }
 
     /// Halts a hierarchy at the entry that is being applied; false where it is not here.

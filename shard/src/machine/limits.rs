@@ -40,7 +40,11 @@ impl State {
     /// All limits of usage that callers can meet.
     pub fn limits(&self) -> Vec<Limit> {
         let ids = self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max);
-        let ids = Limit { name: "shard_id_bytes", used: self.id_memory.count() * ID_BYTES, max: ids };
+        let ids = Limit {
+            name: "shard_id_bytes",
+            used: (self.id_memory.count() + self.queue_sizes.count()) * ID_BYTES,
+            max: ids,
+        };
         let of_slot = OF_SLOT.iter().map(|(name, max, used)| {
             let used = self.slots.iter().flatten().map(|live| used(live)).max().unwrap_or(0);
             Limit { name, used: used as u64, max: *max as u64 }

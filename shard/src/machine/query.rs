@@ -28,6 +28,7 @@ use crate::placement::slot_of;
 use crate::pricing::document::Aggregation;
 use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
+use crate::usage::id_runs::{ID_RUN_SLOT, IdRuns};
 use crate::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
 use crate::usage::series::{Dimensions, SeriesKey};
 
@@ -45,6 +46,7 @@ pub struct View {
     /// Of the producers that may write here.
     pub(super) epochs: Epochs,
     pub(super) migrations: Arc<SlotMigrations>,
+    pub(super) id_runs: Arc<IdRuns>,
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
     /// Stands in for a hierarchy's row where a reader has recalled stored cycles of it.
@@ -104,6 +106,7 @@ impl State {
             pending: self.pending.clone(),
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),
+            id_runs: self.id_runs.clone(),
             slots,
             recalled: None,
             recalled_contents: BTreeMap::new(),
@@ -201,8 +204,10 @@ impl View {
 
     /// The same with some of its slots alone, so that it keeps no others in memory.
     pub fn only(&self, slots: &[Slot]) -> View {
+        let id_runs = if slots.contains(&ID_RUN_SLOT) { self.id_runs.clone() } else { Arc::default() };
         let slots = slots.iter().filter_map(|slot| Some((slot.0, self.slot(*slot)?.clone()))).collect();
         View {
+            id_runs,
             identity: self.identity.clone(),
             catalogues: self.catalogues.clone(),
             pending: self.pending.clone(),

@@ -31,8 +31,10 @@ use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords}
 use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
+use crate::usage::id_runs::IdRuns;
 use crate::usage::id_shares::IdShares;
 use crate::usage::observation::Join;
+use crate::usage::recent_ids::QueueSizes;
 use crate::usage::series::{SeriesIndex, SeriesTable};
 
 /// Catalogues of one shard: one a seller and currency.
@@ -357,7 +359,10 @@ pub struct State {
     pub(super) machine: u32,
     /// The newest version that may be raised to. Not part of the state proper.
     pub(super) supports: u32,
+    /// Counts the ids of machine version 1.
     pub(super) id_memory: IdShares,
+    pub(super) queue_sizes: QueueSizes,
+    pub(super) id_runs: Arc<IdRuns>,
     pub(super) epochs: Epochs,
     /// What of the slots is on its way from or to other shards.
     pub(super) migrations: Arc<SlotMigrations>,
@@ -391,6 +396,8 @@ impl State {
             machine: FIRST_MACHINE,
             supports: MACHINE_VERSION,
             id_memory: IdShares::default(),
+            queue_sizes: QueueSizes::default(),
+            id_runs: Arc::default(),
             epochs: Epochs::default(),
             migrations: Arc::default(),
             undone: None,
@@ -426,6 +433,23 @@ impl State {
     /// The shard's time: the largest stamp of any entry.
     pub fn stamp(&self) -> Timestamp {
         self.stamp
+    }
+
+    /// The customers that an account has belonged to, in order.
+    ///
+    /// # Errors
+    /// WRONG_SHARD or SLOT_MOVING if the account's own slot is not served here.
+    pub fn memberships(&self, account: &AccountId) -> Result<Vec<Membership>, Refusal> {
+        let slot = slot_of(account.as_str());
+        self.check_owned(slot)?;
+        Ok(self.slots[usize::from(slot.0)].as_ref().map(|live| live.data.memberships(account)).unwrap_or_default())
+    }
+
+    /// A customer's catalogue and the newest version that applies to the customer.
+    pub fn newest_catalogue(&self, root: &AccountId) -> Option<(&CatalogueName, &CatalogueVersion)> {
+        let data = &self.slots[usize::from(slot_of(root.as_str()).0)].as_ref()?.data;
+        let name = data.catalogues.get(usize::from(data.roots[data.roots.number_of(root)?].catalogue()))?;
+        Some((name, newest(self.catalogues.get(name)?, root)?))
     }
 
     /// WRONG_SHARD where the slot is not owned here, SLOT_MOVING where it is leaving.

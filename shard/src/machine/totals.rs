@@ -16,18 +16,24 @@ pub struct Totals {
     /// Bytes that ids of records may take, and do.
     pub ids_bytes_max: u64,
     pub ids_bytes_used: u64,
+    /// Ids in runs on disk, and the size of those files.
+    pub ids_on_disk: u64,
+    pub ids_disk_bytes: u64,
 }
 
 impl State {
     /// Its time grows with the slots, and not with what they hold.
     pub fn totals(&self) -> Totals {
         let ids_bytes_max = self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max);
-        let mut totals = Totals { ids_bytes_max, ..Totals::default() };
+        let ids_bytes_used = (self.id_memory.count() + self.queue_sizes.count()) * ID_BYTES;
+        let mut totals = Totals { ids_bytes_max, ids_bytes_used, ..Totals::default() };
+        for run in &self.id_runs.runs {
+            totals.ids_on_disk += u64::from(run.ids);
+            totals.ids_disk_bytes += run.bytes();
+        }
         for slot in self.slots.iter().flatten().map(|live| &live.data) {
             totals.hierarchies += slot.roots.len() as u64;
             totals.plain += slot.roots.cohorts().map(|(_, size)| u64::from(size)).sum::<u64>();
-            totals.ids_bytes_used +=
-                slot.deduplication.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
             if !slot.series.rows.is_empty() {
                 totals.counters += slot.series.rows.len() as u64;
                 totals.records += slot.counters.records();

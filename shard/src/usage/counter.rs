@@ -116,7 +116,12 @@ impl Lane {
         std::hint::black_box(seen);
     }
 
-    /// The same for all cells.
+    /// Chunks of cells, empty ones included.
+    pub fn chunk_count(&self) -> usize {
+        self.cells.chunk_count()
+    }
+
+    /// Like [`Lane::touch`], for all cells.
     pub fn touch_all(&self) {
         self.cells.touch(|cell| cell.records);
     }

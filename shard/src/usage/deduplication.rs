@@ -11,6 +11,7 @@ use hashbrown::HashTable;
 use super::chunks::Chunks;
 use super::ids::{IdIndex, Ids, ProducerHash, producer_hash};
 use super::numbers::{NumberStatus, Numbers};
+use super::recent_ids::{RecentIds, RecentIndex};
 use crate::base::refusal::{Reason, Refusal};
 
 /// Producers by number of one slot: 100 MB. They leave some time after their months are closed.
@@ -62,7 +63,9 @@ impl DepartedProducers {
 #[derive(Debug, Default)]
 pub struct Deduplication {
     pub producers: Chunks<Producer>,
+    /// Under machine version 1. Afterwards only the hours that it dropped are still recorded here.
     pub ids: Ids,
+    pub recent: RecentIds,
     pub departed: Arc<DepartedProducers>,
 }
 
@@ -71,6 +74,7 @@ pub struct Deduplication {
 pub struct DeduplicationIndex {
     producers: HashTable<u32>,
     pub ids: IdIndex,
+    pub recent: RecentIndex,
 }
 
 fn name_hash(name: &str) -> u64 {
@@ -80,7 +84,8 @@ fn name_hash(name: &str) -> u64 {
 impl DeduplicationIndex {
     /// The look-ups of what a snapshot gave back.
     pub fn build(known: &Deduplication) -> DeduplicationIndex {
-        let mut index = DeduplicationIndex { producers: HashTable::new(), ids: IdIndex::build(&known.ids) };
+        let (ids, recent) = (IdIndex::build(&known.ids), RecentIndex::build(&known.recent));
+        let mut index = DeduplicationIndex { producers: HashTable::new(), ids, recent };
         for number in 0..known.producers.len() as u32 {
             known.index_producer(&mut index, number);
         }
@@ -118,7 +123,7 @@ impl Deduplication {
         let hash = producer_hash(name);
         let sent_other = match by_id {
             true => known.is_some() || self.departed.has(hash),
-            false => known.is_none() && self.ids.has_sent(hash),
+            false => known.is_none() && (self.ids.has_sent(hash) || self.recent.has_sent(hash)),
         };
         if !sent_other {
             let is_full = !by_id && known.is_none() && self.producers.len() >= PRODUCERS_MAX;
@@ -158,7 +163,8 @@ impl Deduplication {
 
     /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Deduplication {
-        Deduplication { producers: self.producers.freeze(), ids: self.ids.freeze(), departed: self.departed.clone() }
+        let (ids, recent) = (self.ids.freeze(), self.recent.freeze());
+        Deduplication { producers: self.producers.freeze(), ids, recent, departed: self.departed.clone() }
     }
 }
 

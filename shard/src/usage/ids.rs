@@ -1,5 +1,5 @@
-//! Records by id: what a slot remembers of them, by producer and hour of usage time, within the memory that a shard has
-//! for ids. Which hours are forgotten when that is full is decided in `machine/metering/id_memory.rs`.
+//! The keys and owners of record ids, and the table by hour of usage time in which machine version 1 keeps them.
+//! Later versions use [`super::recent_ids`] and [`super::id_runs`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

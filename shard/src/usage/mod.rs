@@ -4,10 +4,12 @@
 pub mod chunks;
 pub mod counter;
 pub mod deduplication;
+pub mod id_runs;
 pub mod id_shares;
 pub mod ids;
 pub mod numbers;
 pub mod observation;
+pub mod recent_ids;
 pub mod record;
 pub mod segment;
 #[cfg(test)]

@@ -57,16 +57,7 @@ impl UsageRecord {
     /// What can be said without a catalogue: names, attributes, order of times. What sign a quantity may have is its
     /// meter's to say.
     pub fn check(&self) -> Result<(), Refusal> {
-        let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
-        if self.id.len() > NAME_BYTES_MAX {
-            return invalid(format!(
-                "the record's `id` has {} bytes, but the limit is {NAME_BYTES_MAX}; shorten it",
-                self.id.len()
-            ));
-        }
-        if self.corrects.as_ref().is_some_and(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
-            return invalid(format!("`corrects` must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
-        }
+        check_ids(&self.id, self.corrects.as_deref())?;
         let attributes: Vec<(&str, &str)> = self.attributes.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         check_dimensions(&self.service, &self.usage_type, &self.operation, &self.region, &attributes)?;
         check_times(self.start, self.end)
@@ -88,6 +79,34 @@ impl UsageRecord {
 
     /// The quantity as an integer at a meter's scale (0 to 12 decimals); QUANTITY_TOO_FINE where digits would be lost.
     pub fn scaled(&self, scale: u32) -> Result<i128, Refusal> {
+        self.values().scaled(scale)
+    }
+
+    /// The record as a meter takes it that keeps `scale` decimals and rounds.
+    pub fn rounded(&self, scale: u32, mode: Rounding) -> UsageRecord {
+        let RecordValues { quantity, amount, excess, .. } = self.values().rounded(scale, mode);
+        UsageRecord { quantity, amount, excess, ..self.clone() }
+    }
+
+    pub fn values(&self) -> RecordValues {
+        let UsageRecord { quantity, start, end, amount, excess, .. } = *self;
+        RecordValues { quantity, start, end, amount, excess }
+    }
+}
+
+/// The numbers and times of a [`UsageRecord`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordValues {
+    pub quantity: Quantity,
+    pub start: Timestamp,
+    pub end: Option<Timestamp>,
+    pub amount: Option<Money>,
+    pub excess: [Excess; 2],
+}
+
+impl RecordValues {
+    /// See [`UsageRecord::scaled`].
+    pub fn scaled(&self, scale: u32) -> Result<i128, Refusal> {
         if let Some(at) = self.excess.iter().position(|excess| !excess.is_none()) {
             let (what, value) = [("quantity", self.quantity.0), ("amount", self.amount.unwrap_or_default().0)][at];
             let value = print_scaled(value, SCALE);
@@ -97,23 +116,50 @@ impl UsageRecord {
         scaled(self.quantity, scale)
     }
 
-    /// The record as a meter takes it that keeps `scale` decimals and rounds.
-    pub fn rounded(&self, scale: u32, mode: Rounding) -> UsageRecord {
+    /// See [`UsageRecord::rounded`].
+    pub fn rounded(&self, scale: u32, mode: Rounding) -> RecordValues {
         let quantity = Quantity(self.excess[0].round(self.quantity.0, scale, mode));
         let amount = self.amount.map(|amount| Money(self.excess[1].round(amount.0, SCALE, mode)));
-        UsageRecord { quantity, amount, excess: Default::default(), ..self.clone() }
+        RecordValues { quantity, amount, excess: Default::default(), ..*self }
     }
+
+    /// The quantity at a meter's scale, and whether the values had to be rounded for it.
+    pub fn fit(&mut self, scale: u32, rounding: Option<Rounding>) -> Result<(i128, bool), Refusal> {
+        match (self.scaled(scale), rounding) {
+            (Err(_), Some(mode)) => {
+                *self = self.rounded(scale, mode);
+                Ok((self.scaled(scale)?, true))
+            }
+            (exact, _) => Ok((exact?, false)),
+        }
+    }
+}
+
+/// Checks the lengths of a record's id and of the id that it corrects.
+pub fn check_ids(id: &str, corrects: Option<&str>) -> Result<(), Refusal> {
+    let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
+    if id.len() > NAME_BYTES_MAX {
+        return invalid(format!(
+            "the record's `id` has {} bytes, but the limit is {NAME_BYTES_MAX}; shorten it",
+            id.len()
+        ));
+    }
+    if corrects.is_some_and(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
+        return invalid(format!("`corrects` must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
+    }
+    Ok(())
 }
 
 /// A quantity as an integer at a meter's scale; QUANTITY_TOO_FINE where digits would be lost.
 pub fn scaled(quantity: Quantity, scale: u32) -> Result<i128, Refusal> {
     let step = power_of_ten(SCALE.saturating_sub(scale));
-    if quantity.0 % step != 0 {
+    let whole = quantity.0 / step;
+    if whole * step != quantity.0 {
         let detail =
             format!("quantity {quantity} has more decimals than its meter allows (at most {scale}); {ROUND_IT}");
         return Err(Refusal::new(Reason::QuantityTooFine, detail));
     }
-    Ok(quantity.0 / step)
+    Ok(whole)
 }
 
 /// Names of a series: service and usage type are needed, operation and region may be empty, attributes are few.

@@ -122,11 +122,10 @@ impl Column<'_> {
     }
 
     /// The value of a record.
+    #[inline]
     pub fn get(&self, index: usize) -> u128 {
-        let mut value = [0; 16];
-        let from = index * self.width;
-        value[..self.width].copy_from_slice(&self.bytes[from..from + self.width]);
-        u128::from_le_bytes(value)
+        let bytes = &self.bytes[index * self.width..][..self.width];
+        bytes.iter().rev().fold(0, |value, byte| value << 8 | u128::from(*byte))
     }
 
     /// The sum of its first `count` values; only for widths up to 8.
@@ -267,7 +266,8 @@ impl<'a> Batch<'a> {
             let text = std::str::from_utf8(reader.take(length)?).map_err(|_| malformed("a string is not UTF-8"))?;
             strings.push(text);
         }
-        let mut batch = Batch { segments: Vec::new(), records: 0 };
+        // A batch has about one segment for each account that it names.
+        let mut batch = Batch { segments: Vec::with_capacity(count.min(usize::from(SLOTS))), records: 0 };
         let mut before = Before::default();
         let mut definitions = 0;
         while !reader.rest.is_empty() {
@@ -312,7 +312,18 @@ impl<'a> Reader<'a> {
         Ok(self.take(1)?[0])
     }
 
+    #[inline]
     fn varint(&mut self) -> Result<u64, Refusal> {
+        let (value, rest) = match *self.rest {
+            [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
+            [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+            _ => return self.long_varint(),
+        };
+        self.rest = rest;
+        Ok(value)
+    }
+
+    fn long_varint(&mut self) -> Result<u64, Refusal> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
@@ -328,6 +339,7 @@ impl<'a> Reader<'a> {
         Err(malformed("an integer has more than 64 bits"))
     }
 
+    #[inline(always)]
     fn count(&mut self, what: &str, max: usize) -> Result<usize, Refusal> {
         let count = self.varint()?;
         usize::try_from(count)
@@ -336,6 +348,7 @@ impl<'a> Reader<'a> {
             .ok_or_else(|| malformed(&format!("the encoded data has {count} {what}, but the limit is {max}")))
     }
 
+    #[inline(always)]
     fn text(&mut self, strings: &[&'a str]) -> Result<&'a str, Refusal> {
         let index = self.varint()?;
         let found = usize::try_from(index).ok().and_then(|index| strings.get(index));
@@ -525,6 +538,7 @@ impl Segment<'_> {
     }
 }
 
+#[cold]
 fn malformed(what: &str) -> Refusal {
     Refusal::new(
         Reason::Malformed,

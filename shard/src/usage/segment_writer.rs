@@ -1,9 +1,13 @@
 //! Writes batches of the format that `segment.rs` reads and describes: each column as narrow as its values allow.
 
-use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+use std::ops::Range;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashTable;
 
 use super::segment::{Before, FORMAT, Reference};
-use super::series::SeriesKey;
+use super::series::{Dimensions, SeriesKey};
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::time::{SECOND, Timestamp};
 use crate::base::zigzag;
@@ -50,13 +54,16 @@ pub struct PackedRecord<'a> {
 #[derive(Debug, Default)]
 pub struct Writer {
     strings: Vec<u8>,
-    numbers: BTreeMap<Box<str>, u32>,
+    /// The number of each string, and where it is in `strings`. Only ever looked up.
+    numbers: HashTable<(u32, Range<usize>)>,
     body: Vec<u8>,
     open: Option<Open>,
     before: Before,
     records: usize,
     /// The values of the column that is being written; kept for their memory.
     values: Vec<u64>,
+    /// The encoded dimensions of the latest definition; kept for their memory.
+    dimensions: Vec<u8>,
 }
 
 /// The segment that is being written.
@@ -84,7 +91,16 @@ struct Open {
     has_optional: bool,
 }
 
+/// The columns `series`, `steps`, `quantities` and `starts`.
+type NumberBuffers = (Vec<Reference>, Vec<u64>, Vec<i128>, Vec<i64>);
+
 impl Open {
+    /// The buffers that most segments use, empty.
+    fn into_buffers(self) -> (NumberBuffers, [Vec<u8>; 3]) {
+        let numbers = (emptied(self.series), emptied(self.steps), emptied(self.quantities), emptied(self.starts));
+        (numbers, [self.definitions, self.ids, self.id_lengths].map(emptied))
+    }
+
     /// Adds what few records have to the newest record.
     fn push_optional(&mut self, end: Option<Timestamp>, amount: Option<i128>, corrects: &[u8]) {
         let before = self.starts.len() - 1;
@@ -121,20 +137,23 @@ impl Writer {
         Writer::default()
     }
 
+    /// A writer with room for about so many bytes of segments and so many distinct strings.
+    pub fn with_capacity(bytes: usize, strings: usize) -> Writer {
+        Writer { body: Vec::with_capacity(bytes), numbers: HashTable::with_capacity(strings), ..Writer::default() }
+    }
+
     /// Begins a segment; what follows belongs to it.
     pub fn segment(&mut self, head: &Head<'_>) {
         // Most segments have few records, so allocating their columns would cost more than filling them.
-        let (series, steps, quantities, starts) = self
-            .close()
-            .map(|last| (emptied(last.series), emptied(last.steps), emptied(last.quantities), emptied(last.starts)))
-            .unwrap_or_default();
+        let (numbers, bytes) = self.close().map(Open::into_buffers).unwrap_or_default();
+        let ((series, steps, quantities, starts), [definitions, ids, id_lengths]) = (numbers, bytes);
         let producer = self.string(head.producer);
         self.open = Some(Open {
             slot: head.slot,
             generation: head.generation,
             producer,
             mode: head.mode,
-            definitions: Vec::new(),
+            definitions,
             definition_count: 0,
             first: 0,
             last: 0,
@@ -144,8 +163,8 @@ impl Writer {
             starts,
             ends: Vec::new(),
             amounts: Vec::new(),
-            ids: Vec::new(),
-            id_lengths: Vec::new(),
+            ids,
+            id_lengths,
             corrects: Vec::new(),
             corrects_lengths: Vec::new(),
             has_optional: false,
@@ -157,21 +176,41 @@ impl Writer {
     /// # Panics
     /// Without an open segment.
     pub fn define(&mut self, key: &SeriesKey, scale: u32) -> Reference {
+        self.define_parts(key.account.as_str(), &key.dimensions, scale)
+    }
+
+    /// The same as [`Writer::define`], for a caller that has no [`SeriesKey`].
+    pub fn define_parts(&mut self, account: &str, key: &Dimensions, scale: u32) -> Reference {
+        let mut written = emptied(std::mem::take(&mut self.dimensions));
+        let reference = self.define_again(account, key, scale, &mut written);
+        self.dimensions = written;
+        reference
+    }
+
+    /// Defines a series like [`Writer::define_parts`]. `written` is empty at first and then keeps the encoded
+    /// dimensions, which are valid for the same dimensions in the same batch.
+    pub fn define_again(&mut self, account: &str, key: &Dimensions, scale: u32, written: &mut Vec<u8>) -> Reference {
+        let account = self.string(account);
+        if written.is_empty() {
+            self.put_dimensions(key, written);
+        }
         let open = self.open.as_mut().expect("a segment is begun before anything is defined in it");
-        let mut bytes = std::mem::take(&mut open.definitions);
-        bytes.push(scale as u8);
-        for text in [key.account.as_str(), &key.service, &key.usage_type, &key.operation, &key.region] {
-            put_varint(&mut bytes, u64::from(self.string(text)));
+        open.definitions.push(scale as u8);
+        put_varint(&mut open.definitions, u64::from(account));
+        open.definitions.extend_from_slice(written);
+        open.definition_count += 1;
+        Reference::Definition(open.definition_count - 1)
+    }
+
+    fn put_dimensions(&mut self, key: &Dimensions, bytes: &mut Vec<u8>) {
+        for text in [&key.service, &key.usage_type, &key.operation, &key.region] {
+            put_varint(bytes, u64::from(self.string(text)));
         }
         bytes.push(key.attributes.len() as u8);
         for (name, value) in &key.attributes {
-            put_varint(&mut bytes, u64::from(self.string(name)));
-            put_varint(&mut bytes, u64::from(self.string(value)));
+            put_varint(bytes, u64::from(self.string(name)));
+            put_varint(bytes, u64::from(self.string(value)));
         }
-        let open = self.open.as_mut().expect("it is still open");
-        open.definitions = bytes;
-        open.definition_count += 1;
-        Reference::Definition(open.definition_count - 1)
     }
 
     /// Adds a record to the open segment.
@@ -230,13 +269,16 @@ impl Writer {
     }
 
     fn string(&mut self, text: &str) -> u32 {
-        if let Some(number) = self.numbers.get(text) {
+        let hash = |bytes: &[u8]| FixedState::default().hash_one(bytes);
+        let (strings, bytes) = (&mut self.strings, text.as_bytes());
+        if let Some((number, _)) = self.numbers.find(hash(bytes), |(_, at)| strings[at.clone()].iter().eq(bytes)) {
             return *number;
         }
         let number = self.numbers.len() as u32;
-        self.numbers.insert(text.into(), number);
-        put_varint(&mut self.strings, text.len() as u64);
-        self.strings.extend_from_slice(text.as_bytes());
+        put_varint(strings, bytes.len() as u64);
+        strings.extend_from_slice(bytes);
+        let at = strings.len() - bytes.len()..strings.len();
+        self.numbers.insert_unique(hash(bytes), (number, at), |(_, at)| hash(&strings[at.clone()]));
         number
     }
 

@@ -139,6 +139,18 @@ impl SeriesIndex {
     pub fn with_room(members: usize) -> SeriesIndex {
         SeriesIndex { accounts: HashTable::with_capacity(members), ..SeriesIndex::default() }
     }
+
+    /// Accounts and sets of dimensions.
+    pub fn entries(&self) -> usize {
+        self.accounts.len() + self.metrics.len()
+    }
+
+    /// The probable member of a definition and its probable dimensions under the slot's first catalogue, found without
+    /// reading the table.
+    pub fn guess(&self, definition: &Definition<'_>) -> (Option<u32>, Option<u32>) {
+        let member = self.accounts.find(account_hash(definition.account), |_| true);
+        (member.copied(), self.metrics.find(lookup_hash(0, dimensions_hash(definition)), |_| true).copied())
+    }
 }
 
 /// A fixed seed: the same hash on every replica, so that id tables agree.
@@ -160,19 +172,23 @@ fn lookup_hash(catalogue: u16, hash: u64) -> u64 {
 
 /// A stable hash of dimensions: it is kept in id tables, so it is xxh3 over length-prefixed names and never changes.
 pub fn dimensions_hash(definition: &Definition<'_>) -> u64 {
-    let mut bytes = Vec::with_capacity(256);
-    let mut put = |text: &str| {
-        bytes.push(text.len() as u8);
-        bytes.extend_from_slice(text.as_bytes());
-    };
-    for text in [definition.service, definition.usage_type, definition.operation, definition.region] {
-        put(text);
+    let names = [definition.service, definition.usage_type, definition.operation, definition.region];
+    let texts = || names.into_iter().chain(definition.attributes.iter().flat_map(|(key, value)| [*key, *value]));
+
+    // Nearly all dimensions fit on the stack.
+    let length = texts().map(|text| 1 + text.len()).sum();
+    let (mut small, mut large) = ([0; 128], Vec::new());
+    let bytes = small.get_mut(..length).unwrap_or_else(|| {
+        large.resize(length, 0);
+        &mut large
+    });
+    let mut at = 0;
+    for text in texts() {
+        bytes[at] = text.len() as u8;
+        bytes[at + 1..][..text.len()].copy_from_slice(text.as_bytes());
+        at += 1 + text.len();
     }
-    for (key, value) in &definition.attributes {
-        put(key);
-        put(value);
-    }
-    xxhash_rust::xxh3::xxh3_64(&bytes)
+    xxhash_rust::xxh3::xxh3_64(bytes)
 }
 
 /// A hash of an account with its dimensions, the same whatever their numbers.
@@ -180,11 +196,18 @@ pub fn series_hash(account: &str, dimensions: u64) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(account.as_bytes(), dimensions)
 }
 
+/// Compares texts that are often empty. With AVX-512, the C library takes many times longer to compare an empty
+/// `String`, whose address is not mapped.
+#[inline]
+pub fn is_same_text(one: &str, other: &str) -> bool {
+    one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(one, other)| one == other)
+}
+
 fn is_same(dimensions: &Dimensions, definition: &Definition<'_>) -> bool {
     dimensions.service == definition.service
         && dimensions.usage_type == definition.usage_type
-        && dimensions.operation == definition.operation
-        && dimensions.region == definition.region
+        && is_same_text(&dimensions.operation, definition.operation)
+        && is_same_text(&dimensions.region, definition.region)
         && dimensions.attributes.len() == definition.attributes.len()
         && dimensions.attributes.iter().zip(&definition.attributes).all(|(own, other)| (&*own.0, &*own.1) == *other)
 }

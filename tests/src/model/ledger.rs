@@ -105,7 +105,7 @@ pub struct SentRecord {
 }
 
 /// All hierarchies and producers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Ledger {
     pub roots: BTreeMap<String, Root>,
     pub homes: Homes,
@@ -403,12 +403,6 @@ fn check_sign(meter: &Value, row: &Row) -> Result<(), &'static str> {
 }
 
 impl Ledger {
-    /// `ids`: how many the shard keeps.
-    pub fn new(ids: usize) -> Ledger {
-        let (roots, homes, numbers, by_id) = Default::default();
-        Ledger { roots, homes, ids: Ids::new(ids), numbers, by_id }
-    }
-
     /// One segment: a verdict a record, or the reason why the whole segment was refused and nothing moved.
     pub fn push(
         &mut self,
@@ -485,14 +479,10 @@ impl Ledger {
         if self.numbers.contains_key(&key) {
             return Err("PRODUCER_KIND");
         }
-        if !self.ids.have_room_for(slot, producer, records.iter().map(|sent| &sent.row)) {
-            return Err("LIMIT_REACHED");
-        }
         let verdicts: Vec<Verdict> = records.iter().map(|sent| self.count_by_id(slot, producer, sent)).collect();
         if verdicts.iter().any(|verdict| matches!(verdict, Verdict::Accepted { .. })) {
             self.by_id.insert(key);
         }
-        self.ids.trim();
         Ok(verdicts)
     }
 
@@ -507,9 +497,6 @@ impl Ledger {
         }
         let Some(customer) = owner(&self.roots, slot, row) else { return Verdict::Refused("UNKNOWN_ACCOUNT") };
         let owner = Owner { slot, producer: producer.to_owned(), customer: customer.number };
-        if self.ids.is_too_old(&owner, row) {
-            return Verdict::Refused("ID_TOO_OLD");
-        }
         match self.ids.get(&owner, id) {
             Some(first) if first == row => return Verdict::Duplicate,
             Some(_) => return Verdict::Refused("ID_REUSED"),

@@ -11,20 +11,6 @@ from .values import decode
 
 
 @dataclass(frozen=True, kw_only=True)
-class Event:
-    """An event in the feed, such as an issued bill or a received payment."""
-
-    id: str
-    number: int
-    type: str
-    at: datetime
-    customer: str
-    text: str
-    data: Any
-    postings: list[JournalPosting]
-
-
-@dataclass(frozen=True, kw_only=True)
 class FileMark:
     """A checkpoint that records how much of an append-only file has been sent."""
 
@@ -1083,6 +1069,20 @@ class JournalPosting:
     account: str
     amount: Decimal
     currency: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Event:
+    """An event in the feed, such as an issued bill or a received payment."""
+
+    id: str
+    number: int
+    type: str
+    at: datetime
+    customer: str
+    text: str
+    data: Any
+    postings: list[JournalPosting]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -95,12 +95,7 @@ async fn find(shared: Arc<BatcherShared>, to_reroute: Vec<ReroutedRecord>) {
         let series = *homes.entry((own.key.clone(), home.slot)).or_insert_with(|| {
             let mut open = shared.open.lock();
             let known = open.series_at(&own.key, &home);
-            let series = known.unwrap_or_else(|| {
-                // Under the lock, so that the driver sees series in the order of their indexes.
-                let _ = driver.send(Message::Series(own.key.clone(), home.scale));
-                open.series += 1;
-                Series { index: open.series - 1, slot: home.slot.0, scale: home.scale }
-            });
+            let series = known.unwrap_or_else(|| open.define(own.key.clone(), home.slot, home.scale));
             follow_home(&mut open, &own, home, series);
             series
         });

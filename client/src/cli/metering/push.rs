@@ -2,20 +2,24 @@
 //! Reading lines is `files::usage`'s matter, sending them `batch`'s, what can be said before the first is sent
 //! `survey`'s.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::Verdict;
+use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
 
 use super::problems::{PROBLEMS_LISTED, Problem, Problems, UNREADABLE};
 use super::push_arguments::PushArguments;
 use super::survey::{KnownBy, Survey, survey};
 use crate::batch::batcher::Batcher;
+use crate::batch::buffer::{BufferedRecord, RecordBuffer};
+use crate::batch::feeder::Feeder;
 use crate::batch::gather::{BatchSettings, Totals};
 use crate::batch::records::AnsweredRecords;
 use crate::cli::output::Out;
@@ -24,12 +28,15 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
 use crate::files::usage::{Row, UsageReader};
+use crate::files::written::RecordTexts;
 use crate::proto;
 
 /// Whose records those are that nobody names a producer for: the same for all files, so that a record is known in each.
 pub const PRODUCER: &str = "usage-push";
 /// Rows whose accounts are looked up together.
-const WINDOW: usize = 4_096;
+const WINDOW: usize = 8_192;
+/// Nobody waits for single rows of a file, so its batches may take this long to fill.
+const BATCH_AGE_MAX: Duration = Duration::from_millis(250);
 
 /// What `usage push -o json` prints.
 #[derive(Serialize)]
@@ -127,14 +134,11 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     }
     drop(reader);
 
-    let survey = survey(&client, &input, arguments).await?;
+    let survey = survey(&input, arguments)?;
     let producer = producer(&input, arguments, survey.known_by)?;
     // A named file may still be growing: what of its last line is there waits for the rest.
     if survey.problems.count() > 0 || survey.stopped.is_some() && arguments.producer.is_none() {
         return Ok(send_nothing(&input, producer, survey, out));
-    }
-    if let Some(warning) = &survey.warning {
-        out.warn(warning);
     }
     let epoch = match survey.known_by {
         KnownBy::Id => None,
@@ -151,7 +155,8 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
             told.lock().answered(answered);
         }
     };
-    let batching = BatchSettings { give_up_after: Duration::from_secs(globals.timeout), ..BatchSettings::default() };
+    let give_up_after = Duration::from_secs(globals.timeout);
+    let batching = BatchSettings { give_up_after, age_max: BATCH_AGE_MAX, ..BatchSettings::default() };
     let own = client.clone();
     let batcher = match sender.epoch {
         Some(epoch) => Batcher::sequenced(own, sender.producer.clone(), epoch, batching, sink).await?,
@@ -163,7 +168,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     }
     let reader = UsageReader::new(&input, arguments.format, arguments.mapping())?;
     let mut read = Feed::default();
-    let fed = feed(&batcher, reader, sender.epoch.is_some(), &told, &mut read).await;
+    let fed = feed(&client, &batcher, reader, sender.epoch.is_some(), &told, &mut read).await;
     // What came before a cut-off end, or before a failure, is answered before that is told.
     let flushed = batcher.flush().await.map(drop);
     bar.finish_and_clear();
@@ -247,17 +252,28 @@ struct Feed {
     stopped: Option<Error>,
 }
 
+/// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
+type CheckedRow = Result<BufferedRecord, Box<UsageRecord>>;
+
+fn check_row(buffer: &mut RecordBuffer, written: RecordTexts<'_>) -> Result<CheckedRow, String> {
+    let view = written.view()?;
+    Ok(buffer.add(&view).map_err(|_| Box::new(view.to_record())))
+}
+
 async fn feed(
+    client: &Client,
     batcher: &Batcher,
     mut reader: UsageReader,
     is_by_line: bool,
     told: &Mutex<LineEvent>,
     feed: &mut Feed,
 ) -> Result<(), Error> {
+    let (mut buffer, mut feeder) = (RecordBuffer::default(), Feeder::new(client, batcher));
+    let mut window: Vec<Row<CheckedRow>> = Vec::with_capacity(WINDOW);
     loop {
-        let mut window: Vec<Row> = Vec::with_capacity(WINDOW);
+        buffer.clear_ids();
         while window.len() < WINDOW && feed.stopped.is_none() {
-            match reader.next() {
+            match reader.read(|written| check_row(&mut buffer, written)) {
                 Some(Ok(row)) => window.push(row),
                 Some(Err(error)) => feed.stopped = Some(error),
                 None => break,
@@ -266,22 +282,27 @@ async fn feed(
         if window.is_empty() {
             return Ok(());
         }
-        let accounts: Vec<_> =
-            window.iter().filter_map(|row| row.record.as_ref().ok()).map(|record| record.account.clone()).collect();
+        let valid = window.iter().filter_map(|row| row.record.as_ref().ok()?.as_ref().ok());
+        let mut accounts: Vec<_> = valid.map(|record| record.account.clone()).collect();
+        accounts.dedup();
         batcher.look_up(&accounts).await?;
-        for row in window {
-            match row.record {
-                Ok(record) => {
-                    feed.records += 1;
-                    if !is_by_line {
-                        told.lock().lines.add(&record.id, row.line);
-                    }
-                    batcher.push_record(is_by_line.then_some(row.line), &record).await?;
-                }
+
+        for Row { line, record } in window.drain(..) {
+            let record = match record {
+                Ok(record) => record,
                 Err(why) => {
                     feed.unreadable += 1;
-                    told.lock().problems.add(row.line, UNREADABLE, &why);
+                    told.lock().problems.add(line, UNREADABLE, &why);
+                    continue;
                 }
+            };
+            feed.records += 1;
+            if !is_by_line {
+                told.lock().lines.add(record.as_ref().map_or_else(|own| &*own.id, |own| buffer.id(own)), line);
+            }
+            match record {
+                Ok(record) => feeder.push(is_by_line.then_some(line), &buffer, &record).await?,
+                Err(record) => batcher.push_record(is_by_line.then_some(line), &record).await?,
             }
         }
     }

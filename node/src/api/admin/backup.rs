@@ -1,6 +1,7 @@
 //! What a backup is made of, for whoever takes one: the cluster's own tables, a shard's image, bills and archives by
 //! hash. The calls arrive in [`super::cluster`]; which files become of it is the client's matter.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -104,10 +105,11 @@ pub async fn image(context: &Arc<Context>, request: ImageRequest) -> Result<Part
         let taken = async {
             shard_client::read_index(&context, &shard).await?;
             let of_group = |error| ApiError::of_group(error, shard.id().0, epoch);
-            shard.group().image().await.map_err(of_group)
+            let id_runs: Vec<ContentId> = shard.view(None).await.map_err(of_group)?.view.id_run_contents().collect();
+            Ok::<_, ApiError>((shard.group().image().await.map_err(of_group)?, id_runs))
         };
         match taken.await {
-            Ok(image) => send_image(&context, &shard, epoch, image, &give).await,
+            Ok((image, id_runs)) => send_image(&context, &shard, epoch, (image, &id_runs), &give).await,
             // Whoever asked may be gone.
             Err(error) => drop(give.send(Err(error.into())).await),
         }
@@ -119,7 +121,7 @@ async fn send_image(
     context: &Arc<Context>,
     shard: &Shard,
     slot_epoch: u64,
-    image: Image,
+    (image, id_runs): (Image, &[ContentId]),
     give: &mpsc::Sender<Result<ImagePart, Status>>,
 ) {
     let at = image.at();
@@ -132,7 +134,7 @@ async fn send_image(
         digest: image.digest(),
     };
     let head = ImagePart { head: Some(head), ..ImagePart::default() };
-    if give.send(Ok(head)).await.is_err() || !send_named(context, shard, give).await {
+    if give.send(Ok(head)).await.is_err() || !send_named(context, shard, id_runs, give).await {
         return;
     }
     let mut pages = match image.pages() {
@@ -169,9 +171,14 @@ fn gather(mut pages: Box<dyn PageSource>) -> std::io::Result<(Vec<u8>, Box<dyn P
     Ok((bytes, pages))
 }
 
-/// Sends the ids of all that the shard names by now: what the image names is among it, for nothing is ever taken back.
-/// False where the call ended.
-async fn send_named(context: &Arc<Context>, shard: &Shard, give: &mpsc::Sender<Result<ImagePart, Status>>) -> bool {
+/// Sends the ids of all that the image names. The shard still names it all, except for runs of record ids that have
+/// expired since; those are among `id_runs`, from before the image was taken. False where the call ended.
+async fn send_named(
+    context: &Arc<Context>,
+    shard: &Shard,
+    id_runs: &[ContentId],
+    give: &mpsc::Sender<Result<ImagePart, Status>>,
+) -> bool {
     let view = match shard.view(None).await {
         Ok(read) => read.view,
         Err(error) => {
@@ -180,14 +187,21 @@ async fn send_named(context: &Arc<Context>, shard: &Shard, give: &mpsc::Sender<R
             return false;
         }
     };
-    for cycle in view.billed_cycles() {
-        let named = match contents::named_or_lost(context, &view, cycle).await {
+    let mut expired: BTreeSet<ContentId> = id_runs.iter().copied().collect();
+    for id in view.id_run_contents() {
+        expired.remove(&id);
+    }
+    let mut cycles = view.billed_cycles();
+    cycles.extend(expired.iter().map(|id| id.cycle));
+    for cycle in cycles {
+        let mut named = match contents::named_or_lost(context, &view, cycle).await {
             Ok(named) => named.ids,
             Err(why) => {
                 let _ = give.send(Err(lost(&why))).await;
                 return false;
             }
         };
+        named.extend(expired.iter().filter(|id| id.cycle == cycle));
         for some in named.chunks(PART_IDS) {
             let contents = some.iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect();
             if give.send(Ok(ImagePart { contents, ..ImagePart::default() })).await.is_err() {

@@ -305,7 +305,7 @@ impl Internal for InternalService {
         let ExecuteRequest { shard: id, commands } = request.into_inner();
         let commands = match codec::decode_entry(&commands).map_err(ApiError::invalid)? {
             Entry::Commands { commands, .. } => commands,
-            Entry::Usage { .. } => {
+            Entry::Usage { .. } | Entry::NotedUsage { .. } => {
                 return Err(ApiError::invalid(
                     "this internal call accepts only commands, not usage records; send usage with a push call",
                 )

@@ -241,6 +241,16 @@ fn survey(page: &mut Page, shard: &str, survey: &Survey) {
         survey.totals.ids_bytes_used,
     );
     set(
+        "reckoner_ids_on_disk",
+        "Record IDs that have moved from memory to disk (leader only)",
+        survey.totals.ids_on_disk,
+    );
+    set(
+        "reckoner_ids_disk_bytes",
+        "Disk space that record IDs take on each node with a replica of the shard (leader only)",
+        survey.totals.ids_disk_bytes,
+    );
+    set(
         "reckoner_unpriced_series",
         "Usage series that match no SKU and so are not charged (leader only)",
         survey.unpriced,

@@ -34,7 +34,7 @@ use crate::replica::billing;
 use crate::routing::context::Context;
 use crate::routing::directory;
 use crate::routing::roster::{self, Page, RosterQuery};
-use crate::routing::shard_client::{self, Freshness};
+use crate::routing::shard_client::Freshness;
 
 /// Accounts of one question.
 const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
@@ -55,7 +55,7 @@ impl AccountReader<'_> {
         let mut known = directory::memberships(self.0, &ids, request.fresh).await?;
         known.iter_mut().for_each(|all| all.retain(|own| caller.may_see(own.root.as_str())));
         let roots: BTreeSet<AccountId> = known.iter().flatten().map(|own| own.root.clone()).collect();
-        let catalogues = self.newest_catalogues(roots, request.fresh).await?;
+        let catalogues = roster::newest_catalogues(self.0, roots, request.fresh).await?;
         let mut accounts = Vec::with_capacity(ids.len());
         for (id, known) in ids.iter().zip(known) {
             let mut memberships = Vec::new();
@@ -108,26 +108,6 @@ impl AccountReader<'_> {
             );
         }
         Ok(ShowAccountReply { memberships, positions })
-    }
-
-    /// The newest catalogue version that each root's shard has activated; absent for a root that is nowhere.
-    async fn newest_catalogues(
-        &self,
-        roots: BTreeSet<AccountId>,
-        fresh: bool,
-    ) -> Result<BTreeMap<AccountId, Version>, ApiError> {
-        let mut by_shard: BTreeMap<ShardId, Vec<AccountId>> = BTreeMap::new();
-        for root in roots {
-            by_shard.entry(shard_client::shard_of(self.0, slot_of(root.as_str()))?).or_default().push(root);
-        }
-        let freshness = if fresh { Freshness::Linearizable } else { Freshness::AtLeast(0) };
-        let mut newest = BTreeMap::new();
-        for (shard, roots) in by_shard {
-            let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
-            let part = roster::of(self.0, shard, &asked, freshness).await?;
-            newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, *row.catalogue?))));
-        }
-        Ok(newest)
     }
 
     /// Goes through the pages of all customers: neither a row nor a page token may name another's.

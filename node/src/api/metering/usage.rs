@@ -1,7 +1,6 @@
 //! The usage service: packed batches, rows, producers, counters.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -12,48 +11,35 @@ use reckoner_client::proto::{
     PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
 };
 use reckoner_client::wire::usage::{RowVerdicts, record};
-use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
-use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
-use reckoner_shard::machine::codec::decode_outcome;
-use reckoner_shard::machine::command::{
-    BatchVerdict, Command, CommandOutcome, Done, FileProgress, Outcome, Verdict, VerdictRange,
-};
+use reckoner_shard::base::id::{ProducerId, ShardId};
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Batch;
-use tokio::time::Instant;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::refusals;
 use crate::api::customers::accounts::AccountReader;
 use crate::api::wire;
-use crate::base::error::{ApiError, STOPPING, UNAVAILABLE_RETRY};
-use crate::base::refused_records::OF_BATCH_MAX;
-use crate::gate::caller::{self, Caller};
+use crate::base::error::ApiError;
+use crate::gate::caller::{self, Caller, CallerKind};
 use crate::gate::usage;
 use crate::routing::context::Context;
 use crate::routing::rows::Row;
+use crate::routing::usage::batch;
+pub use crate::routing::usage::batch::CONFIRM_MAX;
 use crate::routing::{epochs, shard_client};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.
 const BATCHES_IN_FLIGHT: usize = 16;
 
-/// How long a batch waits for the next leader, so that its sender is told where to go: an election of few groups.
-const ELECTION_MAX: Duration = Duration::from_secs(1);
-
-/// The same where the replica leads and a majority has still to say so; without one others elect.
-pub const CONFIRM_MAX: Duration = Duration::from_millis(200);
-
 /// The service of usage.
 pub struct UsageService(pub Arc<Context>);
 
-/// Checks, admits and proposes one batch, and waits until it is applied. Nothing here yields before the proposal is
-/// handed over, unless a writer is new to the shard or a clock has jumped. So batches of one stream mostly enter the
-/// log in the order in which they came, and a slot keeps their numbers as one range. One that came to a replica that
-/// does not lead is never proposed here.
+/// Counts one batch of a caller.
 async fn push(
     context: Arc<Context>,
     caller: &Caller,
@@ -61,105 +47,14 @@ async fn push(
     batch: Bytes,
 ) -> Result<(Bytes, Position), ApiError> {
     caller.check_valid(&context)?;
-    let replica = shard_client::replica(&context, shard).map_err(|error| stopping(&context).unwrap_or(error))?;
-    let elsewhere = |leader: Option<(u64, String)>| {
-        let error = if leader.is_none() { stopping(&context) } else { None };
-        error.unwrap_or_else(|| {
-            let message = format!("node {} was not the leader of shard {shard} when the request arrived", context.node);
-            ApiError::not_leader(message, shard.0, leader, context.meta.state().epoch())
-        })
+    let check = |read: &Batch<'_>| {
+        read.segments.iter().try_for_each(|segment| caller.check_producer(segment.producer))?;
+        caller.take_records(u32::try_from(read.records).unwrap_or(u32::MAX))
     };
-
-    // A follower that knows the leader, or a node that is stopping, turns the batch away unread.
-    let leads = replica.leads();
-    if let Some(other) = replica.leader().filter(|_| !leads) {
-        return Err(elsewhere(Some(other)));
-    }
-    if let Some(stopping) = stopping(&context) {
-        return Err(stopping);
-    }
-
-    // Admission bounds the work in flight: the permit is held until the proposal has an answer.
-    let read = Batch::read(&batch)?;
-    let (records, slot) = weigh(&read);
-    read.segments.iter().try_for_each(|segment| caller.check_producer(segment.producer))?;
-    caller.take_records(records)?;
-    let admitted = context.disks.admit(|| replica.voters());
-    let permit = admitted.and_then(|()| context.admission.admit(records, batch.len(), slot)).inspect_err(|_| {
-        context.counts.full.inc();
-    })?;
-
-    // The shard must know the epochs of new writers before it gets their usage.
-    let begun = Instant::now();
-    if leads {
-        epochs::tell(&context, &replica, &read).await?;
-    }
-    let applied = if leads { replica.push(&batch).await } else { Err(Error::NotLeader { leader: None }) };
-    let applied = match applied {
-        // Nobody leads for a moment. Who is told where to go loses less time than who comes back later.
-        Err(Error::NotLeader { leader: None }) => return Err(elsewhere(replica.next_leader(ELECTION_MAX).await)),
-        Err(error @ Error::Unavailable { .. }) => {
-            let known = replica.next_leader(CONFIRM_MAX).await.map(|leader| elsewhere(Some(leader)));
-            return Err(known.unwrap_or_else(|| ApiError::of_group(error, shard.0, context.meta.state().epoch())));
-        }
-        applied => applied.map_err(|error| ApiError::of_group(error, shard.0, context.meta.state().epoch()))?,
-    };
-    drop(permit);
-
-    context.counts.answered.observe(begun.elapsed().as_secs_f64());
-    context.counts.batches.inc();
-    if let Ok(Outcome::Usage(verdict)) = decode_outcome(&applied.outcome) {
-        epochs::check_verdict(&context, &replica, &read, &verdict).await?;
-        count_verdicts(&context, &read, verdict);
-    }
-    context.counts.records.inc_by(records.into());
+    // A node that forwards records with ids names each series in full every time.
+    let sender = batch::Sender::Remote { check: &check, is_brief: caller.kind == CallerKind::Node };
+    let (applied, _) = batch::count(&context, shard, &batch, sender).await?;
     Ok((applied.outcome, applied.position))
-}
-
-/// An outcome lists only the segments of which not all was accepted on time.
-fn count_verdicts(context: &Context, batch: &Batch<'_>, verdict: BatchVerdict) {
-    let (mut rest, mut noted) = (batch.records as u64, 0);
-    for segment in &verdict.segments {
-        let sent = batch.segments.get(segment.at as usize);
-        let all = sent.map_or(0, |own| own.records);
-        let whole = segment.whole.clone().map(|refusal| VerdictRange {
-            first: 0,
-            count: all,
-            verdict: Verdict::Refused(refusal),
-        });
-        for range in
-            whole.iter().chain(&segment.ranges).filter(|range| range.verdict != Verdict::Accepted { late: false })
-        {
-            context.counts.add_verdicts(&range.verdict, range.count.into());
-            rest = rest.saturating_sub(range.count.into());
-            if let (Verdict::Refused(refusal), Some(sent)) = (&range.verdict, sent)
-                && noted < OF_BATCH_MAX
-                && !refusal.reason.heals()
-            {
-                let id = sent.ids.as_ref().and_then(|ids| ids.iter().nth(range.first as usize)).unwrap_or_default();
-                let first = (&*String::from_utf8_lossy(id), range.count);
-                context.refusals.note(context.clock.now(), sent.producer, first, refusal);
-                noted += 1;
-            }
-        }
-    }
-    context.counts.add_verdicts(&verdict.refused.map_or(Verdict::Accepted { late: false }, Verdict::Refused), rest);
-}
-
-/// What a node that goes down says.
-fn stopping(context: &Context) -> Option<ApiError> {
-    context.stopping.is_cancelled().then(|| ApiError::Unavailable {
-        reason: STOPPING,
-        message: format!("node {} is stopping; try another node", context.node),
-        retry_after: UNAVAILABLE_RETRY,
-    })
-}
-
-/// How many records, and the slot that most of them are of, if there is one.
-fn weigh(batch: &Batch<'_>) -> (u32, Option<Slot>) {
-    let largest = batch.segments.iter().max_by_key(|segment| segment.records);
-    let most = largest.filter(|segment| segment.records as usize * 2 > batch.records);
-    (u32::try_from(batch.records).unwrap_or(u32::MAX), most.map(|segment| segment.slot))
 }
 
 async fn answer(context: Arc<Context>, caller: Caller, request: PushRequest) -> PushReply {

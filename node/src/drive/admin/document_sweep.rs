@@ -1,15 +1,17 @@
-//! Looks for documents that are lost, and removes those that nobody needs any more.
+//! Looks for documents that are lost, and removes documents and runs of record ids that nobody needs any more.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use reckoner_shard::base::id::ShardId;
 use tokio::time::{sleep, timeout};
 
 use crate::base::workers;
 use crate::peers::blobs::blob;
 use crate::peers::calls::{CALL_TIMEOUT, latest_map};
 use crate::routing::context::Context;
+use crate::store::bills::BillStore as _;
 use crate::store::content::Hash;
 
 /// Between two looks for documents that nobody needs: each reads all of them, and they are few.
@@ -44,7 +46,34 @@ pub async fn keep_tidy(context: Weak<Context>) {
             Ok(gone) => tracing::info!(gone, "deleted unused documents from disk"),
             Err(why) => tracing::warn!(why, "could not delete unused documents from disk"),
         }
+        match sweep_id_runs(&context).await {
+            Ok(0) => (),
+            Ok(gone) => tracing::info!(gone, "deleted expired files of record ids"),
+            Err(why) => tracing::warn!(why, "could not delete expired files of record ids"),
+        }
     }
+}
+
+/// Removes the runs of record ids that no shard of this node has named now or at the sweep before.
+pub async fn sweep_id_runs(context: &Context) -> Result<usize, String> {
+    // A shard that is not open yet may need any run.
+    let state = context.meta.state();
+    let mut hosted = state.replicas().iter().filter(|row| row.nodes.contains(&context.node));
+    if !context.shards.all_failed().is_empty() || hosted.any(|row| context.shards.get(ShardId(row.shard)).is_none()) {
+        return Ok(0);
+    }
+    let mut needed = BTreeSet::new();
+    for shard in context.shards.all() {
+        let view = shard.view(None).await.map_err(|error| error.to_string())?.view;
+        if view.is_moving() {
+            return Ok(0);
+        }
+        needed.extend(view.id_run_contents().map(|id| id.hash));
+    }
+    context.run_indexes.retain(&needed);
+    let bills = context.bills.clone();
+    let swept = workers::run(context.workers.as_ref(), move || bills.sweep_id_runs(&needed)).await;
+    swept.map_err(|lost| lost.to_string())?.map_err(|error| error.to_string())
 }
 
 /// Price lists whose documents are on no disk of a node that answers. What only this one lacked is here then.

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::time::CycleId;
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::billing::kind::Cause;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::due::DueStep;
@@ -170,6 +170,10 @@ impl CycleClock {
         commands.extend(self.shard.checks().is_due().then_some(Command::Digest));
         if time.is_trusted {
             commands.extend(ended_levels);
+            let retention = i64::from(self.context.config.ids_retention_days).saturating_mul(DAY);
+            let before = Timestamp(time.now.0.saturating_sub(retention));
+            commands
+                .extend(found.ids_retained_from.filter(|from| *from < before).map(|_| Command::ExpireIds { before }));
         }
         let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
         for due in found.due {

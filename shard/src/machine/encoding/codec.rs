@@ -3,7 +3,8 @@
 //! guessed at.
 //!
 //! ```text
-//! entry   = 1 (u8, format), kind (u8: 1 usage, 2 commands), stamp (i64), generation (u32), body; little endian
+//! entry   = 1 (u8, format), kind (u8), stamp (i64), generation (u32), body; little endian
+//! body    = kind 1: a batch; kind 2: commands; kind 3: the leader's notes (length, protobuf), then a batch
 //! outcome = 1 (u8, format), Outcome (protobuf)
 //! ```
 
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::wire::{self, command::Kind, command_outcome::Kind as OutcomeKind};
+use super::wire_ids::{decode_notes, encode_notes};
 use super::wire_moves;
 use super::wire_plain;
 use super::wire_values::{
@@ -26,7 +28,7 @@ use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::machine::command::{
     AccountTransfer, BatchVerdict, CatalogueVersion, Command, CommandOutcome, Done, MigrationManifest, Outcome,
-    SegmentVerdict, StoredCycle, TransferStep, Verdict, VerdictRange,
+    SegmentVerdict, StoredCycle, TransferStep, UsageNotes, Verdict, VerdictRange,
 };
 use crate::placement::SlotRange;
 
@@ -34,6 +36,7 @@ use crate::placement::SlotRange;
 pub const FORMAT: u8 = formats::ENTRY.newest as u8;
 const USAGE: u8 = 1;
 const COMMANDS: u8 = 2;
+const NOTED_USAGE: u8 = 3;
 const HEADER_BYTES: usize = 14;
 
 /// An entry, read.
@@ -50,13 +53,20 @@ pub enum Entry<'a> {
         generation: u32,
         commands: Vec<Command>,
     },
+    /// Since machine version 2.
+    NotedUsage {
+        stamp: Timestamp,
+        generation: u32,
+        notes: UsageNotes,
+        batch: &'a [u8],
+    },
 }
 
 impl Entry<'_> {
     /// The leader's time.
     pub fn stamp(&self) -> Timestamp {
         match self {
-            Entry::Usage { stamp, .. } | Entry::Commands { stamp, .. } => *stamp,
+            Entry::Usage { stamp, .. } | Entry::NotedUsage { stamp, .. } | Entry::Commands { stamp, .. } => *stamp,
         }
     }
 }
@@ -64,6 +74,14 @@ impl Entry<'_> {
 /// An entry of usage. `generation` is drawn by the leader, not 0, and used where the entry makes a slot's table.
 pub fn encode_usage_entry(stamp: Timestamp, generation: u32, batch: &[u8]) -> Vec<u8> {
     let mut bytes = header(USAGE, stamp, generation, batch.len());
+    bytes.extend_from_slice(batch);
+    bytes
+}
+
+/// An entry of usage with the leader's notes, which only machine version 2 and later can read.
+pub fn encode_noted_usage_entry(stamp: Timestamp, generation: u32, notes: &UsageNotes, batch: &[u8]) -> Vec<u8> {
+    let mut bytes = header(NOTED_USAGE, stamp, generation, batch.len() + HEADER_BYTES);
+    encode_notes(notes, &mut bytes);
     bytes.extend_from_slice(batch);
     bytes
 }
@@ -86,7 +104,7 @@ fn header(kind: u8, stamp: Timestamp, generation: u32, body: usize) -> Vec<u8> {
 
 /// Reads an entry; the error says what is wrong with its bytes.
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
-    let Some((head, body)) = bytes.split_at_checked(HEADER_BYTES) else {
+    let Some((head, mut body)) = bytes.split_at_checked(HEADER_BYTES) else {
         return Err(format!("the entry has {} bytes, which is too short for its header", bytes.len()));
     };
     if !formats::ENTRY.reads(head[0]) {
@@ -98,6 +116,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
         u32::from_le_bytes(head[10..14].try_into().map_err(|_| "the entry's generation number is truncated")?);
     match head[1] {
         USAGE => Ok(Entry::Usage { stamp, generation, batch: body }),
+        NOTED_USAGE => Ok(Entry::NotedUsage { stamp, generation, notes: decode_notes(&mut body)?, batch: body }),
         COMMANDS => {
             let message = wire::Commands::decode(body).map_err(|error| error.to_string())?;
             let commands = message.commands.into_iter().map(from_wire).collect::<Result<_, _>>()?;
@@ -233,6 +252,7 @@ fn to_wire(command: &Command) -> wire::Command {
             Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
         }
         Command::Books(own) => Kind::Books(own.encode()),
+        Command::ExpireIds { before } => Kind::ExpireIds(before.0),
         Command::Tick => Kind::Tick(wire::Empty {}),
         Command::Digest => Kind::Digest(wire::Empty {}),
         Command::UpgradeStateMachine { version } => Kind::UpgradeStateMachine(*version),
@@ -340,6 +360,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         }
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
+        Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },
         Kind::Tick(_) => Command::Tick,
         Kind::Digest(_) => Command::Digest,
         Kind::UpgradeStateMachine(version) => Command::UpgradeStateMachine { version },

@@ -141,7 +141,7 @@ fn history() -> Vec<TestShard> {
     store.shard.ok(Command::Books(Box::new(BooksCommand { slot: slot_of("acme"), cluster: 1, action })));
 
     // The slot of acme migrates to a second shard.
-    let mut other = empty(1 << 20);
+    let mut other = empty(crate::usage::ids::ID_BYTES);
     let (id, slot) = (1, slot_of("acme").0);
     let slots = SlotRange { first: slot, last: slot };
     store.shard.ok(Command::FreezeSlots { id, slots });
@@ -160,6 +160,14 @@ fn history() -> Vec<TestShard> {
     store.close("2024-11");
     store.store_old_cycles();
     store.recall("2024-09");
+
+    // Its memory holds one id, so the others move to disk, are found there and expire.
+    let mut december = rows("a", 3, &[1, 2, 3]);
+    december.iter_mut().for_each(|row| row.start = time("2024-12-01"));
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &december), "3 accepted");
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &december), "3 duplicate");
+    store.shard.ok(Command::ExpireIds { before: time("2030-01-01") });
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &december), "2 ID_TOO_OLD, 1 duplicate");
     vec![other, store.shard]
 }
 
@@ -311,6 +319,7 @@ fn kind(command: &Command) -> &'static str {
         Command::Enrol(_) => "enrol",
         Command::CutPlain { .. } => "cut-plain",
         Command::BilledPlain { .. } => "billed-plain",
+        Command::ExpireIds { .. } => "expire-ids",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -318,7 +327,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 28;
+const KINDS: usize = 29;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

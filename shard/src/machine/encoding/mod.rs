@@ -6,6 +6,7 @@ pub(super) mod snapshot_cycles;
 pub(super) mod snapshot_rows;
 pub(super) mod snapshot_slot;
 pub mod wire;
+pub(super) mod wire_ids;
 pub(super) mod wire_moves;
 pub mod wire_pages;
 pub mod wire_plain;

@@ -18,6 +18,7 @@ pub use super::snapshot_rows::FORMAT;
 use super::snapshot_rows::{verified, with_checksum};
 use super::snapshot_slot::{PART_ROWS, restore_slot, write_slot_with_checksums};
 use super::wire;
+use super::wire_ids::{self, run_from_wire, run_to_wire};
 use super::wire_moves;
 use super::wire_state;
 use super::wire_values::{cycle, hash, slot, text};
@@ -31,6 +32,7 @@ use crate::machine::plain::plain_root::Profiles;
 use crate::machine::query::View;
 use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, State};
 use crate::placement::SLOTS;
+use crate::usage::id_runs::{IdRun, IdRuns};
 
 /// The section of the shard's header; slots are sections by their number.
 pub const HEADER_SECTION: u32 = SLOTS as u32;
@@ -38,6 +40,8 @@ pub const HEADER_SECTION: u32 = SLOTS as u32;
 pub const ARRIVING_SECTION: u32 = HEADER_SECTION + 1;
 /// The section of producers' epochs.
 pub const EPOCHS_SECTION: u32 = HEADER_SECTION + 2;
+/// The section that lists the runs of record ids.
+pub const ID_RUNS_SECTION: u32 = HEADER_SECTION + 3;
 
 /// Why a snapshot cannot be taken as a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,6 +65,9 @@ impl View {
         let told: Vec<_> = self.epochs.iter(self.stamp).map(told).collect();
         for producers in told.chunks(PART_ROWS) {
             sink(EPOCHS_SECTION, &with_checksum(&wire_state::ToldEpochs { producers: producers.to_vec() }));
+        }
+        for runs in self.id_runs.runs.chunks(PART_ROWS) {
+            sink(ID_RUNS_SECTION, &with_checksum(&wire_ids::IdRuns { runs: runs.iter().map(run_to_wire).collect() }));
         }
         for data in std::mem::take(&mut self.slots).into_values() {
             write_slot_with_checksums(&data, &mut |part| sink(u32::from(data.slot.0), part));
@@ -128,6 +135,8 @@ impl View {
             slots: self.slots.len() as u32,
             leaving: self.migrations.leaving.iter().map(moved).collect(),
             ended: self.migrations.ended.iter().map(moved).collect(),
+            newest_id_run: self.id_runs.newest,
+            next_sealed_slot: self.id_runs.next_slot.into(),
         }
     }
 }
@@ -151,6 +160,7 @@ impl State {
         let mut header: Option<wire_state::ShardHeader> = None;
         let mut arriving: BTreeMap<u64, ArrivingSlots> = BTreeMap::new();
         let mut epochs = Epochs::default();
+        let mut id_runs = Vec::new();
         let mut reader = SlotsReader::default();
         for (section, bytes) in parts {
             let bad = |why: String| BadSnapshot { section, why };
@@ -170,13 +180,19 @@ impl State {
                         epochs.put(&told.producer, LatestEpoch { epoch: told.epoch, at: Timestamp(told.at) });
                     }
                 }
+                ID_RUNS_SECTION => {
+                    let read = wire_ids::IdRuns::decode(verified(&bytes).map_err(bad)?);
+                    for run in read.map_err(|error| bad(error.to_string()))?.runs {
+                        id_runs.push(run_from_wire(&run).map_err(bad)?);
+                    }
+                }
                 _ => reader.take(section, &bytes)?,
             }
         }
         let slots = reader.finish()?;
         let bad = |why: String| BadSnapshot { section: HEADER_SECTION, why };
         let header = header.ok_or_else(|| bad("the section is missing".to_owned()))?;
-        let state = restore_shard(&header, slots, arriving, newest).map_err(bad)?;
+        let state = restore_shard(&header, slots, arriving, id_runs, newest).map_err(bad)?;
         Ok(State { epochs, ..state })
     }
 }
@@ -255,6 +271,7 @@ fn restore_shard(
     header: &wire_state::ShardHeader,
     slots: BTreeMap<u16, Box<LiveSlot>>,
     arriving: BTreeMap<u64, ArrivingSlots>,
+    runs: Vec<IdRun>,
     newest: u32,
 ) -> Result<State, String> {
     // Refuse a snapshot of an unknown version or with missing slots.
@@ -295,19 +312,18 @@ fn restore_shard(
     });
     state.pending = Arc::new(pending.collect::<Result<_, _>>()?);
 
-    // The ids of leaving slots do not count against this shard's memory.
     let moved = |moved: &wire_moves::MovedSlot| Ok::<_, String>((slot(moved.slot)?.0, moved.id));
     let leaving: BTreeMap<u16, u64> = header.leaving.iter().map(moved).collect::<Result<_, _>>()?;
     let ended = header.ended.iter().map(moved).collect::<Result<_, _>>()?;
     for (number, live) in slots {
-        if !leaving.contains_key(&number) {
-            state.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
-        }
         if !live.data.catalogues.iter().all(|name| state.catalogues.contains_key(name)) {
             return Err("a hierarchy's catalogue is missing".to_owned());
         }
         state.slots[usize::from(number)] = Some(live);
     }
     state.migrations = Arc::new(SlotMigrations { leaving, arriving, ended });
+    state.id_runs =
+        Arc::new(IdRuns { runs, newest: header.newest_id_run, next_slot: slot(header.next_sealed_slot)?.0 });
+    state.recount_ids();
     Ok(state)
 }

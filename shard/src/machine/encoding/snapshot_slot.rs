@@ -10,6 +10,7 @@ use super::snapshot_rows::{
     with_checksum,
 };
 use super::wire;
+use super::wire_ids::{mark_from_wire, mark_to_wire, read_queues, run_from_wire, run_to_wire, write_queues};
 use super::wire_plain::RootPacker;
 use super::wire_state;
 use super::wire_values::{
@@ -53,6 +54,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         parts,
         forgotten_until: data.deduplication.departed.everybody,
         looked_at: data.deduplication.departed.looked_at,
+        expired_ids: data.deduplication.recent.expired.map(mark_to_wire),
         level_records_made: data.level_records().made(),
         ..wire_state::SlotPart::default()
     };
@@ -183,6 +185,10 @@ fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::Sl
             part.hours[0].entries.extend([entry.key[0], entry.key[1], hashes]);
         });
     }
+    write_queues(&known.recent, PART_ROWS, &mut |id_queues| {
+        put(wire_state::SlotPart { id_queues, ..Default::default() })
+    });
+    in_parts(known.recent.carried.iter(), put, |part, run| part.carried_id_runs.push(run_to_wire(run)));
     in_parts(known.ids.known_from.iter(), put, |part, (producer, hour)| {
         part.known_from.push(wire_state::KnownFrom { producer: *producer, hour: *hour });
     });
@@ -226,7 +232,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     restore_roots(&mut data, &part, profiles)?;
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
-    data.deduplication = restore_deduplication(&part);
+    data.deduplication = restore_deduplication(&part)?;
     data.frozen = Arc::new(restore_frozen(&data, part.frozen)?);
     for home in &part.homes {
         let file = home.file.as_ref().map(file_from_wire).transpose()?;
@@ -278,8 +284,10 @@ fn restore_roots(data: &mut SlotData, part: &wire_state::SlotPart, profiles: &mu
     Ok(())
 }
 
-fn restore_deduplication(part: &wire_state::SlotPart) -> Deduplication {
-    let mut known = Deduplication::default();
+fn restore_deduplication(part: &wire_state::SlotPart) -> Result<Deduplication, String> {
+    let mut known = Deduplication { recent: read_queues(&part.id_queues), ..Deduplication::default() };
+    known.recent.expired = part.expired_ids.map(mark_from_wire);
+    known.recent.carried = part.carried_id_runs.iter().map(run_from_wire).collect::<Result<_, _>>()?;
     for producer in &part.producers {
         known.producers.push(producer_from_wire(producer));
     }
@@ -296,7 +304,7 @@ fn restore_deduplication(part: &wire_state::SlotPart) -> Deduplication {
         everybody: part.forgotten_until,
         looked_at: part.looked_at,
     });
-    known
+    Ok(known)
 }
 
 fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {

@@ -15,7 +15,8 @@ pub struct Commands {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
+                33"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -79,6 +80,8 @@ pub mod command {
         Books(Vec<u8>),
         #[prost(uint32, tag = "21")]
         UpgradeStateMachine(u32),
+        #[prost(sint64, tag = "33")]
+        ExpireIds(i64),
     }
 }
 

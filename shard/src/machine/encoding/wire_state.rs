@@ -4,6 +4,7 @@
 use prost::Message;
 
 use super::wire::{Bill, Cause, FileProgress, Genesis, Inputs, Period, Posting, PutDirectory};
+use super::wire_ids::{IdQueue, IdRun, SealMark};
 use super::wire_moves::{ActivateCatalogue, LevelRecord, MovedSlot, PendingCatalogue, Transfer};
 
 /// The counters of one cycle of one hierarchy.
@@ -95,6 +96,11 @@ pub struct ShardHeader {
     /// The latest move of each slot that ended here.
     #[prost(message, repeated, tag = "10")]
     pub ended: Vec<MovedSlot>,
+    /// The number of the newest run of ids, and the slot with which the next run begins.
+    #[prost(uint64, tag = "12")]
+    pub newest_id_run: u64,
+    #[prost(uint32, tag = "13")]
+    pub next_sealed_slot: u32,
 }
 
 /// A part of one slot; the parts of a slot are merged in order, lists growing.
@@ -167,6 +173,14 @@ pub struct SlotPart {
     /// Parts of its books, each in postcard.
     #[prost(bytes = "vec", repeated, tag = "30")]
     pub books: Vec<Vec<u8>>,
+    /// Replaces `hours` since machine version 2.
+    #[prost(message, repeated, tag = "31")]
+    pub id_queues: Vec<IdQueue>,
+    #[prost(message, repeated, tag = "32")]
+    pub carried_id_runs: Vec<IdRun>,
+    /// In the last part.
+    #[prost(message, optional, tag = "33")]
+    pub expired_ids: Option<SealMark>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

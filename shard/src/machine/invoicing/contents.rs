@@ -1,5 +1,6 @@
-//! What a state names by hash and does not contain: bills, the counters that they were made of, and pages of
-//! history, which name more of both. Where they are kept, and how they reach another node, is not known here.
+//! What a state names by hash and does not contain: bills, the counters that they were made of, pages of history,
+//! which name more of both, and runs of record ids. Where they are kept, and how they reach another node, is not known
+//! here.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,9 @@ use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::Phase;
 use crate::machine::query::View;
+use crate::usage::id_runs::{ID_RUN_SLOT, IdRun, time_of};
 
-/// Names a bill's body, an archive of counters or a page of history. The order is that in which they are kept.
+/// Names a bill's body, an archive of counters, a page of history or a run of ids. They are kept in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContentId {
     pub cycle: CycleId,
@@ -24,6 +26,15 @@ pub struct ContentId {
 impl ContentId {
     /// Bytes of an id.
     pub const BYTES: usize = 38;
+
+    /// A run is filed under the month in which it was sealed.
+    pub fn of_id_run(run: &IdRun) -> ContentId {
+        ContentId { cycle: time_of(run.sealed_at).cycle(), slot: ID_RUN_SLOT, hash: run.hash }
+    }
+
+    pub fn is_id_run(&self) -> bool {
+        self.slot == ID_RUN_SLOT
+    }
 
     /// As it travels between nodes and stands in backups: cycle (4 bytes) and slot (2), big endian, and the hash.
     pub fn to_bytes(&self) -> [u8; Self::BYTES] {
@@ -53,7 +64,14 @@ impl View {
         })
         .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
         .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
+        .chain(self.id_run_contents().map(|id| id.cycle))
         .collect()
+    }
+
+    /// The runs of record ids that the shard has, or that its slots carry.
+    pub fn id_run_contents(&self) -> impl Iterator<Item = ContentId> {
+        let carried = self.slots.values().flat_map(|slot| &slot.deduplication.recent.carried);
+        self.id_runs.runs.iter().chain(carried).map(ContentId::of_id_run)
     }
 
     /// The pages of history that a cycle has.
@@ -70,6 +88,7 @@ impl View {
             let of_books = slot.books.contents().filter(|own| own.0 == cycle).map(|(_, hash)| hash);
             contents.extend(named.chain(of_books).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }
+        contents.extend(self.id_run_contents().filter(|id| id.cycle == cycle));
         contents.sort_unstable();
         contents.dedup();
         contents

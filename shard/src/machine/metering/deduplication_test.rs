@@ -331,9 +331,9 @@ fn ids_are_recognised_with_their_content() {
 }
 
 #[test]
-fn ids_stay_within_their_memory_by_dropping_whole_hours() {
+fn under_version_1_ids_stay_within_their_memory_by_dropping_whole_hours() {
     // Room for four ids.
-    let mut shard = TestShard::with_ids(4 * crate::usage::ids::ID_BYTES);
+    let mut shard = TestShard::under(1, 4 * crate::usage::ids::ID_BYTES);
     shard.put("acme", r#","accounts":[{"id":"a"}]"#).unwrap();
     let at = |number: u64, hour: i64| {
         let mut row = rows("a", number, &[1]);
@@ -354,9 +354,9 @@ fn ids_stay_within_their_memory_by_dropping_whole_hours() {
 }
 
 #[test]
-fn a_customer_forgets_its_own_ids_alone() {
+fn under_version_1_a_customer_forgets_its_own_ids_alone() {
     // Room for eight ids. One customer sends usage of next month, under a name that all use.
-    let mut shard = TestShard::with_ids(8 * crate::usage::ids::ID_BYTES);
+    let mut shard = TestShard::under(1, 8 * crate::usage::ids::ID_BYTES);
     shard.put("acme", r#","accounts":[{"id":"a"}]"#).unwrap();
     shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
     let at = |account: &str, number: u64, start: &str| {

@@ -1,5 +1,5 @@
-//! What gives way when the memory for ids is full: who has most of it, as one producer and one customer, its
-//! oldest hour first. So neither a large file nor a clock that is ahead makes anybody else's usage too old.
+//! Evicts record ids under machine version 1, which has no runs on disk: the producer and customer with the most ids
+//! loses its oldest hour first. So neither a large file nor a clock that is ahead makes other usage too old.
 
 use crate::base::refusal::{Reason, Refusal};
 use crate::machine::state::State;
@@ -8,7 +8,7 @@ use crate::usage::ids::{ID_BYTES, hour_of, id_owner, producer_hash};
 use crate::usage::segment::Segment;
 
 impl State {
-    fn id_capacity(&self) -> u64 {
+    pub(super) fn id_capacity(&self) -> u64 {
         self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max) / ID_BYTES
     }
 

@@ -6,26 +6,25 @@ use std::collections::BTreeMap;
 
 use super::counting::count;
 use super::first_use::FIRST_USE_STEPS;
+use super::id_store::IdStore;
+use super::read_ahead::SEGMENTS_TOGETHER;
 use super::record::{Record, RecordName};
+use super::sealing::SEALING_MACHINE;
 use super::target::{Catalogues, Target, account_of, unknown_account};
 use super::window::Window;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{HOUR, Timestamp};
+use crate::base::time::Timestamp;
 use crate::base::zigzag;
-use crate::machine::command::{BatchVerdict, NO_SERIES, SegmentVerdict, Verdict, VerdictRange};
+use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, UsageNotes, Verdict, VerdictRange};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
 use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
 use crate::usage::deduplication::Producer;
-use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
 use crate::usage::numbers::NumberStatus;
 use crate::usage::segment::{Batch, Mode, Reference, Segment, signed};
 
 /// Records decoded at once: their columns fit the first-level cache, and their adds overlap in flight.
 const BLOCK: usize = 128;
-
-/// Records by id ahead whose places are read before their turn.
-const RECORDS_AHEAD: usize = 12;
 
 /// Segments ahead whose slots are read before their turn.
 const AHEAD: usize = 4;
@@ -35,7 +34,12 @@ const METERS_AHEAD: usize = 16;
 
 impl State {
     /// Counts a batch, segment by segment.
-    pub(in crate::machine) fn ingest(&mut self, bytes: &[u8]) -> BatchVerdict {
+    pub(in crate::machine) fn ingest(
+        &mut self,
+        bytes: &[u8],
+        notes: &UsageNotes,
+        effects: &mut Vec<Effect>,
+    ) -> BatchVerdict {
         let slot_epoch = self.identity.as_ref().map_or(0, |identity| identity.epoch);
         let batch = match Batch::read(bytes) {
             Ok(batch) => batch,
@@ -43,15 +47,21 @@ impl State {
         };
         let mut verdict = BatchVerdict { refused: None, slot_epoch, segments: Vec::new() };
         let mut window = Window::new(self.stamp);
-        let (mut writer, mut steps) = (None, FIRST_USE_STEPS);
-        for (at, segment) in batch.segments.iter().enumerate() {
-            if let Some(later) = batch.segments.get(at + AHEAD) {
+        let (mut writer, mut steps, mut defined) = (None, FIRST_USE_STEPS, Vec::new());
+        for (at, segment) in (0..).zip(&batch.segments).filter(|(at, _)| notes.includes(*at)) {
+            if (at as usize).is_multiple_of(SEGMENTS_TOGETHER) && segment.generation == 0 && segment.ids.is_some() {
+                let rest = &batch.segments[at as usize..];
+                self.read_ahead(&rest[..rest.len().min(SEGMENTS_TOGETHER)], window.ordinal);
+            }
+            if let Some(later) =
+                batch.segments.get(at as usize + AHEAD).filter(|own| own.ids.is_none() || own.generation > 0)
+            {
                 self.touch(later, &window);
             }
             let admitted = self.check_writer(segment, &mut writer);
             let count = |state: &mut State| {
                 let new_series = (!segment.definitions.is_empty()).then(|| state.next_series(segment.slot));
-                let counted = state.ingest_segment(segment, &mut window)?;
+                let counted = state.ingest_segment((at, segment), notes, &mut window, &mut defined)?;
                 new_series.into_iter().for_each(|from| state.watch_first_use(segment.slot, from, &mut steps));
                 Ok(counted)
             };
@@ -59,19 +69,22 @@ impl State {
             let live = self.slots[usize::from(segment.slot.0)].as_ref();
             let table = live.map_or(0, |live| live.data.series.generation);
             let (whole, series, ranges) = match counted {
-                Ok(counted) => (None, counted.series, counted.ranges.0),
-                Err(refusal) => (Some(refusal), Vec::new(), Vec::new()),
+                Ok(counted) => (None, counted.series, counted.ranges),
+                Err(refusal) => (Some(refusal), Vec::new(), Ranges::default()),
             };
-            let is_accepted = ranges.iter().all(|range| range.verdict == Verdict::Accepted { late: false });
             let is_plain = whole.is_none()
                 && series.is_empty()
-                && is_accepted
+                && ranges.rest.is_empty()
                 && (segment.generation == table || segment.generation == 0);
             if !is_plain {
-                let at = at as u32;
-                let (slot, generation) = (segment.slot, table);
+                let (slot, generation, ranges) = (segment.slot, table, ranges.into_vec());
                 verdict.segments.push(SegmentVerdict { at, slot, slot_epoch, generation, series, whole, ranges });
             }
+        }
+
+        // Sealing comes last, so that it cannot outdate the search for this batch.
+        if self.machine >= SEALING_MACHINE && batch.segments.iter().any(|segment| segment.mode == Mode::ById) {
+            self.seal_ids(effects);
         }
         verdict
     }
@@ -102,7 +115,13 @@ impl State {
         Ok(())
     }
 
-    fn ingest_segment(&mut self, segment: &Segment<'_>, window: &mut Window) -> Result<SegmentResult, Refusal> {
+    fn ingest_segment(
+        &mut self,
+        (at, segment): (u32, &Segment<'_>),
+        notes: &UsageNotes,
+        window: &mut Window,
+        defined: &mut Vec<Result<Target, Refusal>>,
+    ) -> Result<SegmentResult, Refusal> {
         // These checks refuse the whole segment before anything changes.
         self.check_owned(segment.slot)?;
         let Some(live) = self.slots[usize::from(segment.slot.0)].as_deref() else {
@@ -118,8 +137,11 @@ impl State {
         if segment.records > 0 {
             live.data.deduplication.check_kind(producer, segment.producer, by_id)?;
         }
-        if by_id {
-            self.check_id_room(segment)?;
+        let is_sealing = self.machine >= SEALING_MACHINE;
+        match (by_id, is_sealing) {
+            (true, true) => self.check_searched(live, segment, notes.findings.searched_for(at))?,
+            (true, false) => self.check_id_room(segment)?,
+            (false, _) => (),
         }
 
         // Resolve each series definition once for all its records.
@@ -128,15 +150,22 @@ impl State {
         let (meters, metrics) = (live.data.meters.len(), live.data.series.metrics.len());
         let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
         let define = |definition| Target::of_definition(live, &catalogues, definition);
-        let defined = segment.definitions.iter().map(define).collect();
+        defined.clear();
+        defined.extend(segment.definitions.iter().map(define));
         let mut counting = SegmentCounter { live, window, segment, defined, ranges: Ranges::default(), newest: 0 };
 
         // The mode decides how duplicates are detected.
         match segment.mode {
+            Mode::ById if is_sealing => {
+                counting.by_id(&mut IdStore::Queues { sizes: &mut self.queue_sizes, findings: &notes.findings });
+            }
             Mode::ById => {
-                let remembered = counting.by_id();
-                let counted = counting.finish(meters, metrics);
-                remembered.into_iter().for_each(|(owner, count)| self.id_memory.add((segment.slot.0, owner), count));
+                let mut store = IdStore::Hours(BTreeMap::new());
+                counting.by_id(&mut store);
+                let counted = counting.finish(meters, metrics, notes.is_brief);
+                if let IdStore::Hours(gained) = store {
+                    gained.into_iter().for_each(|(owner, count)| self.id_memory.add((segment.slot.0, owner), count));
+                }
                 self.trim_ids();
                 return Ok(counted);
             }
@@ -144,7 +173,7 @@ impl State {
             Mode::Unordered { first, .. } => counting.one_by_one(producer, None, first, Order::None),
             Mode::Rerouted { first, .. } => counting.one_by_one(producer, None, first, Order::Rerouted),
         }
-        Ok(counting.finish(meters, metrics))
+        Ok(counting.finish(meters, metrics, notes.is_brief))
     }
 }
 
@@ -211,20 +240,29 @@ impl SegmentResult {
 
 /// Runs of equal verdicts.
 #[derive(Default)]
-struct Ranges(Vec<VerdictRange>);
+pub(super) struct Ranges {
+    /// Records at the front that were accepted on time. That is nearly always all of them, which needs no allocation.
+    accepted: u32,
+    rest: Vec<VerdictRange>,
+}
 
 impl Ranges {
-    fn push(&mut self, count: u32, verdict: Verdict) {
-        if count == 0 {
-            return;
-        }
-        match self.0.last_mut() {
+    #[inline]
+    pub fn push(&mut self, count: u32, verdict: Verdict) {
+        match self.rest.last_mut() {
+            _ if count == 0 => (),
+            None if matches!(verdict, Verdict::Accepted { late: false }) => self.accepted += count,
             Some(last) if last.verdict == verdict => last.count += count,
             last => {
-                let first = last.map_or(0, |last| last.first + last.count);
-                self.0.push(VerdictRange { first, count, verdict });
+                let first = last.map_or(self.accepted, |last| last.first + last.count);
+                self.rest.push(VerdictRange { first, count, verdict });
             }
         }
+    }
+
+    fn into_vec(self) -> Vec<VerdictRange> {
+        let front = VerdictRange { first: 0, count: self.accepted, verdict: Verdict::Accepted { late: false } };
+        (self.accepted > 0).then_some(front).into_iter().chain(self.rest).collect()
     }
 }
 
@@ -240,20 +278,20 @@ enum Order {
 }
 
 /// Counts one segment.
-struct SegmentCounter<'a> {
-    live: &'a mut LiveSlot,
-    window: &'a mut Window,
-    segment: &'a Segment<'a>,
+pub(super) struct SegmentCounter<'a> {
+    pub live: &'a mut LiveSlot,
+    pub window: &'a mut Window,
+    pub segment: &'a Segment<'a>,
     /// What the definitions came to.
-    defined: Vec<Result<Target, Refusal>>,
-    ranges: Ranges,
+    defined: &'a mut [Result<Target, Refusal>],
+    pub ranges: Ranges,
     /// Ordinal of the newest cycle that a record counted in.
     newest: u32,
 }
 
 impl<'a> SegmentCounter<'a> {
     /// Forgets the meters that were looked up for refused records alone, and answers the series' numbers.
-    fn finish(self, meters: usize, metrics: usize) -> SegmentResult {
+    fn finish(self, meters: usize, metrics: usize, is_brief: bool) -> SegmentResult {
         let data = &mut self.live.data;
         if data.meters.len() > meters {
             let used =
@@ -262,12 +300,13 @@ impl<'a> SegmentCounter<'a> {
             std::sync::Arc::make_mut(&mut data.meters).truncate(until);
         }
         let number = |defined: &Result<Target, Refusal>| defined.as_ref().ok().and_then(|target| target.number);
-        let series = self.defined.iter().map(|defined| number(defined).unwrap_or(NO_SERIES)).collect();
+        let told = if is_brief { &[][..] } else { self.defined };
+        let series = told.iter().map(|defined| number(defined).unwrap_or(NO_SERIES)).collect();
         SegmentResult { series, ranges: self.ranges }
     }
 
     /// What a record counts in.
-    fn target(&self, at: usize) -> Result<Target, Refusal> {
+    pub(super) fn target(&self, at: usize) -> Result<Target, Refusal> {
         match self.segment.reference(self.segment.series.get(at) as u64) {
             Reference::Definition(index) => self.defined[index as usize].clone(),
             Reference::Number(number) => Target::of_number(&self.live.data, number).ok_or_else(|| {
@@ -282,7 +321,7 @@ impl<'a> SegmentCounter<'a> {
     }
 
     /// Counts a record with every check, and learns the number of its series.
-    fn count(&mut self, at: usize, record: &Record<'_>) -> Result<Verdict, Refusal> {
+    pub(super) fn count(&mut self, at: usize, record: &Record<'_>) -> Result<Verdict, Refusal> {
         let counted = count(self.live, record, self.window.running)?;
         self.newest = self.newest.max(counted.cycle);
         if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)
@@ -411,7 +450,7 @@ impl<'a> SegmentCounter<'a> {
 
     /// The hot path: one add at a known address. False where anything is out of the ordinary, and nothing has changed.
     #[inline]
-    fn count_plain(&mut self, series: u32, quantity: i128, start: Timestamp) -> bool {
+    pub(super) fn count_plain(&mut self, series: u32, quantity: i128, start: Timestamp) -> bool {
         let ordinal = self.window.ordinal_of(start);
         let data = &mut self.live.data;
         let lane = &mut data.counters.lanes[lane_of(ordinal)];
@@ -491,98 +530,6 @@ impl<'a> SegmentCounter<'a> {
             known.numbers.add(number);
             known.remember(number, content);
         }
-    }
-
-    /// Records by id; answers how many were remembered, by owner.
-    fn by_id(&mut self) -> BTreeMap<IdOwner, u64> {
-        let segment = self.segment;
-        let producer = producer_hash(segment.producer);
-        let ids: Vec<&[u8]> = segment.ids.map(|texts| texts.iter().collect()).unwrap_or_default();
-        let targets: Vec<Result<Target, Refusal>> = (0..ids.len()).map(|at| self.target(at)).collect();
-        let key = |data: &SlotData, target: &Target, id: &[u8]| key_of(segment.producer, target.root(data), id);
-        let keys: Vec<Option<[u64; 2]>> = (ids.iter().zip(&targets))
-            .map(|(id, target)| target.as_ref().ok().map(|target| key(&self.live.data, target, id)))
-            .collect();
-
-        let mut corrects = segment.corrects.map(|texts| texts.iter());
-        let mut remembered = BTreeMap::new();
-        for (at, target) in targets.into_iter().enumerate() {
-            if let Some(Some(later)) = keys.get(at + RECORDS_AHEAD) {
-                self.live.deduplication_index.ids.touch(*later);
-                let series = [segment.series.get(at + RECORDS_AHEAD) as u64];
-                let lane = &self.live.data.counters.lanes[lane_of(self.window.ordinal)];
-                lane.touch(&series, segment.definitions.len() as u64);
-            }
-            let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);
-            let verdict = target.and_then(|target| {
-                let record = Record::read(segment, at, RecordName::Id(ids[at]), target, corrected, self.window);
-                let target = record.owner(self.live)?;
-                let owner = id_owner(producer, target.root(&self.live.data));
-                let verdict = self.count_by_id(at, &record, target, owner)?;
-                *remembered.entry(owner).or_default() += u64::from(verdict != Verdict::Duplicate);
-                Ok(verdict)
-            });
-            self.ranges.push(1, verdict.unwrap_or_else(Verdict::Refused));
-        }
-        remembered
-    }
-
-    fn count_by_id(
-        &mut self,
-        at: usize,
-        record: &Record<'_>,
-        target: Target,
-        owner: IdOwner,
-    ) -> Result<Verdict, Refusal> {
-        // Duplicates cannot be detected once the ids of their hour are forgotten.
-        let (name, hour) = (self.segment.producer, hour_of(record.start));
-        let data = &self.live.data;
-        let known_from = data.deduplication.ids.known_from(owner);
-        if hour < known_from {
-            let detail = format!(
-                "the record is too old to check for duplicates: producer '{name}' has record ids only for usage since \
-                 {}, and this record is dated {}; if the record was not counted, send it with a sequence number \
-                 instead of an id",
-                Timestamp(known_from.saturating_mul(HOUR)),
-                record.start
-            );
-            return Err(Refusal::new(Reason::IdTooOld, detail));
-        }
-
-        // A known id is a duplicate only if series and content match too.
-        let RecordName::Id(id) = record.name else { unreachable!("records of this segment have ids") };
-        let find = |id: &[u8]| {
-            let key = key_of(name, target.root(data), id);
-            (key, data.deduplication.ids.find(&self.live.deduplication_index.ids, owner, key))
-        };
-        let (series, content) = (target.series_hash(data) as u32, record.content_hash());
-        let (key, known) = find(id);
-        if let Some(known) = known {
-            if (known.series, known.content) == (series, content) {
-                return Ok(Verdict::Duplicate);
-            }
-            let detail = "a record with this id but different content was already counted and cannot be replaced; send \
-                          the difference as a new record with a new id, and set `corrects` to the original id (for \
-                          example, send 2 to change 10 to 12)";
-            return Err(Refusal::new(Reason::IdReused, detail));
-        }
-
-        // A correction must be of the same series as its original.
-        let is_other = |corrected: &IdEntry| corrected.series != series;
-        if record.corrects() && find(record.corrected).1.is_some_and(is_other) {
-            let detail = format!(
-                "the correction does not have the same account and dimensions as the original record '{}'; send the \
-                 correction with the original record's account and dimensions",
-                String::from_utf8_lossy(record.corrected)
-            );
-            return Err(Refusal::new(Reason::InvalidValue, detail));
-        }
-
-        // Only a counted record leaves its id behind.
-        let verdict = self.count(at, record)?;
-        let LiveSlot { data, deduplication_index, .. } = &mut *self.live;
-        data.deduplication.ids.insert(&mut deduplication_index.ids, owner, hour, IdEntry { key, series, content });
-        Ok(verdict)
     }
 }
 

@@ -1,13 +1,17 @@
 //! Counts usage records exactly once: producers, deduplication and ingest.
 
+mod by_id;
 pub(super) mod compact;
 mod counting;
 pub mod epochs;
 mod first_use;
 mod id_memory;
+mod id_store;
 pub mod ingest;
 pub mod producers;
+mod read_ahead;
 mod record;
+pub mod sealing;
 pub(super) mod target;
 mod window;
 
@@ -19,5 +23,7 @@ pub(super) mod observation_test;
 mod own_rules_test;
 #[cfg(test)]
 pub(super) mod random_usage_test;
+#[cfg(test)]
+mod sealing_test;
 #[cfg(test)]
 mod spread_test;

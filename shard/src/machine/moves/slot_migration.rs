@@ -14,6 +14,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::machine::command::{CatalogueVersion, Done, Effect, MigrationManifest};
 use crate::machine::encoding::snapshot::SlotsReader;
 use crate::machine::encoding::snapshot_slot::write_slot_with_checksums;
+use crate::machine::metering::sealing::SEALING_MACHINE;
 use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, State};
 use crate::placement::{SLOTS, SlotRange};
@@ -131,13 +132,8 @@ impl State {
         for slot in numbers(slots) {
             self.check_owned(Slot(slot))?;
         }
-        let migrations = Arc::make_mut(&mut self.migrations);
-        for slot in numbers(slots) {
-            migrations.leaving.insert(slot, id);
-            if let Some(live) = &self.slots[usize::from(slot)] {
-                self.id_memory.subtract_slot(live.data.slot, &live.data.deduplication.ids);
-            }
-        }
+        Arc::make_mut(&mut self.migrations).leaving.extend(numbers(slots).map(|slot| (slot, id)));
+        self.release_ids(slots);
         Ok(Done::Changed)
     }
 
@@ -273,9 +269,9 @@ impl State {
 
     /// They stay after all.
     fn thaw_slots(&mut self, slots: SlotRange, id: u64) {
-        for slot in numbers(slots).filter(|slot| self.migrations.leaving.get(slot) == Some(&id)) {
-            if let Some(live) = &self.slots[usize::from(slot)] {
-                self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
+        for slot in numbers(slots) {
+            if self.migrations.leaving.get(&slot) == Some(&id) {
+                self.adopt_ids(slot);
             }
         }
     }
@@ -288,6 +284,7 @@ impl State {
         if let Some(identity) = &mut self.identity {
             identity.slots = slots.taken_from(&identity.slots);
         }
+        self.drop_foreign_id_runs();
     }
 
     /// They are this shard's.
@@ -301,9 +298,14 @@ impl State {
         };
         let read = slots_of(arriving).map_err(|why| conflict(format!("slots {slots} cannot be imported: {why}")))?;
         self.stamp = self.stamp.max(manifest.stamp);
+
+        // Queues of ids come only from a shard that has upgraded, which proves that every node supports the version.
+        if read.values().any(|live| live.data.deduplication.recent.queues().next().is_some()) {
+            self.upgrade(SEALING_MACHINE);
+        }
         for (slot, live) in read {
-            self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
             self.slots[usize::from(slot)] = Some(live);
+            self.adopt_ids(slot);
         }
         if let Some(identity) = &mut self.identity {
             identity.slots = slots.added_to(&identity.slots);

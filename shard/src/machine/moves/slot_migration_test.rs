@@ -15,11 +15,15 @@ use crate::usage::segment_writer::HeadMode;
 
 /// A shard that owns no slot, with the catalogue of [`TestShard::new`].
 pub fn empty(ids_bytes_max: u64) -> TestShard {
+    empty_under(MACHINE_VERSION, ids_bytes_max)
+}
+
+fn empty_under(version: u32, ids_bytes_max: u64) -> TestShard {
     let mut shard =
         TestShard { state: State::new(ShardId(2)), index: 0, log: Vec::new(), generation: 78, ..TestShard::new() };
     shard.effects.clear();
     let genesis = Command::Genesis { shard: ShardId(2), slots: Vec::new(), epoch: 1, ids_bytes_max };
-    let upgrade = Command::UpgradeStateMachine { version: MACHINE_VERSION };
+    let upgrade = Command::UpgradeStateMachine { version };
     shard.apply(encode_commands(shard.stamp, shard.generation, &[genesis, upgrade]));
     shard.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
     shard
@@ -51,12 +55,13 @@ fn slots() -> SlotRange {
 }
 
 /// The state as its snapshot tells it.
-fn restore(shard: &mut TestShard) {
+pub fn restore(shard: &mut TestShard) {
     let mut parts = Vec::new();
     shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     let (before, mut after) = (shard.state.hash(), State::restore(parts).unwrap());
     assert_eq!(after.hash(), before, "a snapshot holds everything");
     assert_eq!(after.id_memory.shares, shard.state.id_memory.shares);
+    assert_eq!(after.queue_sizes, shard.state.queue_sizes);
     shard.state = after;
 }
 
@@ -243,9 +248,10 @@ fn only_what_left_is_taken_in() {
 }
 
 #[test]
-fn ids_keep_their_bound_where_they_go() {
+fn under_version_1_ids_keep_their_bound_where_they_go() {
     // Four ids fit where the slots go, so the hour before is not remembered there any more.
-    let (mut from, mut to) = (TestShard::acme(), empty(4 * crate::usage::ids::ID_BYTES));
+    let (mut from, mut to) = (TestShard::under(1, 1 << 20), empty_under(1, 4 * crate::usage::ids::ID_BYTES));
+    from.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
     let mut early = rows("b", 1, &[1, 2, 3]);
     early.iter_mut().for_each(|row| row.start = time("2024-09-10T08:00:00Z"));
     assert_eq!(from.send("acme", "q", HeadMode::ById, &early), "3 accepted");
@@ -258,6 +264,17 @@ fn ids_keep_their_bound_where_they_go() {
     restore(&mut to);
     assert_eq!(by_id(&mut to, 4, &[3, 4]), "2 duplicate");
     assert_eq!(to.send("acme", "q", HeadMode::ById, &early), "3 ID_TOO_OLD", "refused, never counted again");
+}
+
+#[test]
+fn ids_move_between_shards_of_different_versions() {
+    for (from_version, to_version) in [(1, MACHINE_VERSION), (MACHINE_VERSION, 1)] {
+        let (mut from, mut to) = (TestShard::under(from_version, 1 << 20), empty_under(to_version, 1 << 20));
+        from.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
+        assert_eq!(by_id(&mut from, 4, &[3, 4]), "2 accepted");
+        move_all(&mut from, &mut to, 1, true);
+        assert_eq!((by_id(&mut to, 4, &[3, 4]), to.state.machine()), ("2 duplicate".to_owned(), 2));
+    }
 }
 
 #[test]

@@ -151,6 +151,7 @@ impl World {
         let mut again = restored(&mut self.shard.state);
         assert_eq!(again.hash(), self.shard.state.hash(), "a snapshot tells all");
         assert_eq!(again.id_memory.shares, self.shard.state.id_memory.shares, "ids are counted as they are");
+        assert_eq!(again.queue_sizes, self.shard.state.queue_sizes);
         if self.draw.one_in(4) {
             self.shard.state = again;
         }

@@ -12,12 +12,13 @@ use crate::base::refusal::Reason;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::BillHash;
 use crate::machine::command::*;
-use crate::machine::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
+use crate::machine::encoding::codec::{decode_outcome, encode_commands, encode_noted_usage_entry, encode_usage_entry};
 use crate::machine::invoicing::history::HistoryPage;
 use crate::machine::state::{Blobs, MACHINE_VERSION, State};
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment::Reference;
+use crate::usage::id_runs::{IdFindings, decode_entry, run_entries};
+use crate::usage::segment::{Batch, Reference};
 use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 use crate::usage::series::SeriesKey;
 
@@ -231,11 +232,38 @@ impl TestShard {
         if self.state.epochs().get("p", self.stamp).is_none() {
             self.ok(Command::FenceProducer { producer: producer("p"), epoch: 1 });
         }
-        let entry = encode_usage_entry(self.stamp, self.generation, &writer.finish());
+        let batch = writer.finish();
+        if self.state.id_runs().runs.is_empty() {
+            return self.apply_usage(encode_usage_entry(self.stamp, self.generation, &batch));
+        }
+        self.push_noted(&UsageNotes { findings: self.search(&batch), ..UsageNotes::default() }, &batch)
+    }
+
+    pub fn push_noted(&mut self, notes: &UsageNotes, batch: &[u8]) -> BatchVerdict {
+        self.apply_usage(encode_noted_usage_entry(self.stamp, self.generation, notes, batch))
+    }
+
+    fn apply_usage(&mut self, entry: Vec<u8>) -> BatchVerdict {
         match self.apply(entry) {
             Outcome::Usage(verdict) => verdict,
             Outcome::Commands(_) => panic!("usage comes back as usage"),
         }
+    }
+
+    /// Searches the runs of ids as a leader would. The files are in `effects`.
+    pub fn search(&self, batch: &[u8]) -> IdFindings {
+        let search = self.state.id_search(&Batch::read(batch).unwrap());
+        let (mut found, mut unreadable) = (Vec::new(), Vec::new());
+        for (run, probes) in search.candidates() {
+            let keys: Vec<[u64; 2]> = probes.map(|probe| probe.key).collect();
+            if !self.effects.iter().any(|own| matches!(own, Effect::ContentMade { hash, .. } if *hash == run.hash)) {
+                unreadable.extend(keys);
+                continue;
+            }
+            let entries = run_entries(self.content(&run.hash)).unwrap().iter().map(decode_entry);
+            found.extend(entries.filter(|entry| keys.contains(&entry.key)));
+        }
+        search.findings(found, unreadable)
     }
 
     /// One segment of rows, each series defined; answers the verdicts as words. A producer that the shard does not know

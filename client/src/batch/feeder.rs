@@ -1,0 +1,105 @@
+//! Feeds buffered records to a batcher. It remembers the series of each account and set of dimensions, and leaves every
+//! unusual record to [`Batcher::push_record`].
+
+use hashbrown::HashMap;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::usage::series::SeriesKey;
+
+use super::batcher::Batcher;
+use super::buffer::{BufferedRecord, RecordBuffer};
+use super::records::{OptionalFields, Series};
+use crate::client::Client;
+use crate::directory::Member;
+use crate::error::Error;
+
+/// Serves one batcher and one buffer.
+pub(crate) struct Feeder<'a> {
+    client: &'a Client,
+    batcher: &'a Batcher,
+    accounts: Vec<KnownAccount>,
+    positions: HashMap<AccountId, u32>,
+    /// The position of the latest record's account, since files often list an account's records together.
+    latest: usize,
+    /// The scale of each set of dimensions under a catalogue; `None` if no meter counts it.
+    scales: HashMap<([u8; 32], u32), Option<u8>>,
+}
+
+/// An account under the customer that had it at the time of its first record.
+struct KnownAccount {
+    id: AccountId,
+    member: Member,
+    /// By the number of their dimensions, ascending.
+    series: Vec<(u32, Series)>,
+}
+
+impl<'a> Feeder<'a> {
+    pub fn new(client: &'a Client, batcher: &'a Batcher) -> Feeder<'a> {
+        Feeder { client, batcher, accounts: Vec::new(), positions: HashMap::new(), latest: 0, scales: HashMap::new() }
+    }
+
+    /// As [`Batcher::push_record`]. Look the accounts up first, with [`Batcher::look_up`].
+    pub async fn push(
+        &mut self,
+        number: Option<u64>,
+        buffer: &RecordBuffer,
+        record: &BufferedRecord,
+    ) -> Result<(), Error> {
+        let (id, corrects, values) = (buffer.id(record), buffer.corrects(record), &record.values);
+        let series = self.series_of(buffer, record).await?.filter(|_| number.is_some() || !id.is_empty());
+        let Some((series, Ok(quantity))) = series.map(|series| (series, values.scaled(series.scale()))) else {
+            return Box::pin(self.batcher.push_record(number, &buffer.to_record(record))).await;
+        };
+        let extra = (values.end.is_some() || values.amount.is_some() || !corrects.is_empty()).then(|| OptionalFields {
+            end: values.end,
+            amount: values.amount.map(|amount| amount.0),
+            corrects: corrects.to_owned(),
+        });
+        self.batcher.push_prepared((number, id), series, quantity, values.start, extra.as_ref()).await
+    }
+
+    /// `None` if the account or the meter is not known, as far as the client's caches say.
+    async fn series_of(&mut self, buffer: &RecordBuffer, record: &BufferedRecord) -> Result<Option<Series>, Error> {
+        let Some(position) = self.position_of(record) else { return Ok(None) };
+        let KnownAccount { member, series: known, .. } = &mut self.accounts[position];
+        let Some(hash) = member.catalogue.filter(|_| member.holds(record.values.start)) else { return Ok(None) };
+        let place = match known.binary_search_by_key(&record.dimensions, |(dimensions, _)| *dimensions) {
+            Ok(at) => return Ok(Some(known[at].1)),
+            Err(place) => place,
+        };
+
+        let dimensions = buffer.dimensions(record);
+        let scale = match self.scales.get(&(hash, record.dimensions)) {
+            Some(scale) => *scale,
+            None => {
+                let (catalogue, own) = (Box::pin(self.client.catalogue(&hash)).await?, dimensions);
+                let meter =
+                    catalogue.meter_of::<&str, &str>(&own.service, &own.usage_type, &own.operation, &own.region, &[]);
+                let scale = meter.ok().and_then(|meter| u8::try_from(catalogue.meter(meter).scale).ok());
+                *self.scales.entry((hash, record.dimensions)).or_insert(scale)
+            }
+        };
+        let Some(scale) = scale else { return Ok(None) };
+        let name = SeriesKey { account: record.account.clone(), dimensions: dimensions.clone() };
+        let series = self.batcher.define(&name, member.slot, scale);
+        known.insert(place, (record.dimensions, series));
+        Ok(Some(series))
+    }
+
+    fn position_of(&mut self, record: &BufferedRecord) -> Option<usize> {
+        if self.accounts.get(self.latest).is_some_and(|latest| latest.id == record.account) {
+            return Some(self.latest);
+        }
+        self.latest = match self.positions.get(&record.account) {
+            Some(position) => *position as usize,
+            None => {
+                let cached = self.client.directory().cached(&record.account)?;
+                let is_usable = |member: &&Member| member.holds(record.values.start) && member.catalogue.is_some();
+                let member = cached.members.iter().find(is_usable)?.clone();
+                self.positions.insert(record.account.clone(), self.accounts.len() as u32);
+                self.accounts.push(KnownAccount { id: record.account.clone(), member, series: Vec::new() });
+                self.accounts.len() - 1
+            }
+        };
+        Some(self.latest)
+    }
+}

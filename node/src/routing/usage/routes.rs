@@ -1,0 +1,77 @@
+//! Looks up where each account's usage goes: in the node's cache, and else in the shards.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use reckoner_shard::account::directory::Membership;
+use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::machine::state::Blobs as _;
+use reckoner_shard::placement::slot_of;
+use reckoner_shard::pricing::catalogue::Catalogue;
+
+use super::route_cache::{Destination, Route};
+use crate::base::error::ApiError;
+use crate::peers::blobs;
+use crate::routing::context::Context;
+use crate::routing::{directory, roster};
+
+/// The route of each account, or `None` for an unknown one. With `fresh`, every change that was acknowledged before
+/// the call is seen.
+pub async fn look_up(
+    context: &Arc<Context>,
+    accounts: &[&str],
+    fresh: bool,
+) -> Result<Vec<Option<Arc<Route>>>, ApiError> {
+    let mut routes = if fresh { vec![None; accounts.len()] } else { context.routes.get_all(accounts) };
+    let missing = accounts.iter().zip(&routes).filter(|(_, route)| route.is_none());
+    let mut missing: Vec<AccountId> = missing.filter_map(|(account, _)| AccountId::new(account).ok()).collect();
+    if missing.is_empty() {
+        return Ok(routes);
+    }
+    missing.sort_unstable();
+    missing.dedup();
+
+    let found = ask(context, &missing, fresh).await?;
+    context.routes.put_all(&missing, &found);
+    for (account, route) in accounts.iter().zip(&mut routes).filter(|(_, route)| route.is_none()) {
+        *route = missing.binary_search_by(|own| own.as_str().cmp(account)).ok().and_then(|at| found[at].clone());
+    }
+    Ok(routes)
+}
+
+/// Whether no later version of this catalogue has been registered, as far as this node knows.
+pub fn is_newest(context: &Context, catalogue: &Catalogue) -> bool {
+    let state = context.meta.state();
+    let newest = state.catalogues().iter().rfind(|row| row.name == catalogue.name.as_str());
+    newest.is_some_and(|row| row.hash[..] == catalogue.hash)
+}
+
+async fn ask(context: &Arc<Context>, accounts: &[AccountId], fresh: bool) -> Result<Vec<Option<Arc<Route>>>, ApiError> {
+    let memberships = directory::memberships(context, accounts, fresh).await?;
+    let customers: BTreeSet<AccountId> = memberships.iter().flatten().map(|own| own.root.clone()).collect();
+    let versions = roster::newest_catalogues(context, customers, fresh).await?;
+
+    let hash_of = |customer: &AccountId| Hash::try_from(&versions.get(customer)?.hash[..]).ok();
+    let mut compiled = BTreeMap::new();
+    for hash in versions.values().filter_map(|version| Hash::try_from(&version.hash[..]).ok()) {
+        if let Entry::Vacant(entry) = compiled.entry(hash) {
+            if context.catalogues.catalogue(&hash).is_none() {
+                blobs::catalogue(context, &hash).await.map_err(ApiError::unavailable)?;
+            }
+            entry.insert(context.catalogues.catalogue(&hash));
+        }
+    }
+
+    let destination = |Membership { root, period }: Membership| Destination {
+        catalogue: hash_of(&root).and_then(|hash| compiled[&hash].clone()),
+        slot: slot_of(root.as_str()),
+        customer: root,
+        period,
+    };
+    let route = |(account, memberships): (&AccountId, Vec<Membership>)| {
+        Route::new(account.clone(), memberships.into_iter().map(destination)).map(Arc::new)
+    };
+    Ok(accounts.iter().zip(memberships).map(route).collect())
+}

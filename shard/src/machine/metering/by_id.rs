@@ -1,0 +1,88 @@
+//! Counts the records of a segment that are identified by ids: recognises duplicates and remembers new ids.
+
+use super::id_store::{IdStore, too_old};
+use super::ingest::SegmentCounter;
+use super::read_ahead::RECORDS_AHEAD;
+use super::record::{Record, RecordName};
+use super::target::Target;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{HOUR, Timestamp};
+use crate::machine::command::Verdict;
+use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
+
+impl SegmentCounter<'_> {
+    /// Gives each record of the segment its verdict.
+    pub(super) fn by_id(&mut self, store: &mut IdStore<'_>) {
+        let segment = self.segment;
+        let Some(ids) = segment.ids else { return };
+        let producer = producer_hash(segment.producer);
+        let mut corrects = segment.corrects.map(|texts| texts.iter());
+        let mut ahead = ids.iter().enumerate().skip(RECORDS_AHEAD);
+        for (at, id) in ids.iter().enumerate() {
+            if let Some((Ok(later), id)) = ahead.next().map(|(at, id)| (self.target(at), id)) {
+                self.live.deduplication_index.recent.touch(key_of(segment.producer, later.root(&self.live.data), id));
+            }
+            let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);
+            let verdict = self.target(at).and_then(|target| {
+                let record = Record::read(segment, at, RecordName::Id(id), target, corrected, self.window);
+                let target = record.owner(self.live)?;
+                let owner = id_owner(producer, target.root(&self.live.data));
+                self.count_once(store, (at, id), &record, target, owner)
+            });
+            self.ranges.push(1, verdict.unwrap_or_else(Verdict::Refused));
+        }
+    }
+
+    fn count_once(
+        &mut self,
+        store: &mut IdStore<'_>,
+        (at, id): (usize, &[u8]),
+        record: &Record<'_>,
+        target: Target,
+        owner: IdOwner,
+    ) -> Result<Verdict, Refusal> {
+        // Machine version 1 dropped whole hours of ids.
+        let (producer, data) = (self.segment.producer, &self.live.data);
+        let known_from = data.deduplication.ids.known_from(owner);
+        if hour_of(record.start) < known_from {
+            return Err(too_old(producer, Timestamp(known_from.saturating_mul(HOUR)), record.start));
+        }
+
+        // A known id is a duplicate only if series and content match too.
+        let customer = target.root(data);
+        let (series, content) = (target.series_hash(data) as u32, record.content_hash());
+        let key = key_of(producer, customer, id);
+        if let Some(known) = store.find(self.live, owner, key) {
+            if (known.series, known.content) == (series, content) {
+                return Ok(Verdict::Duplicate);
+            }
+            let detail = "a record with this id but different content was already counted and cannot be replaced; send \
+                          the difference as a new record with a new id, and set `corrects` to the original id (for \
+                          example, send 2 to change 10 to 12)";
+            return Err(Refusal::new(Reason::IdReused, detail));
+        }
+        store.check_new(self.live, owner, (producer, key, record.start))?;
+
+        // A correction must be of the same series as its original.
+        let original = || store.find(self.live, owner, key_of(producer, customer, record.corrected));
+        if record.corrects() && original().is_some_and(|original| original.series != series) {
+            let detail = format!(
+                "the correction does not have the same account and dimensions as the original record '{}'; send the \
+                 correction with the original record's account and dimensions",
+                String::from_utf8_lossy(record.corrected)
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+
+        // Only a counted record leaves its id behind.
+        let is_simple = record.end.is_none() && record.amount.is_none() && !record.corrects();
+        let verdict = match record.target.number {
+            Some(number) if is_simple && self.count_plain(number, record.quantity, record.start) => {
+                Verdict::Accepted { late: false }
+            }
+            _ => self.count(at, record)?,
+        };
+        store.insert(self.live, owner, IdEntry { key, series, content }, record.start);
+        Ok(verdict)
+    }
+}

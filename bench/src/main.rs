@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
-    bill_run, closes, collect, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
+    bill_run, closes, collect, events, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -76,6 +76,8 @@ enum Scenario {
         #[arg(long, default_value_t = 10.0)]
         seconds: f64,
     },
+    /// What an event with an id costs the nodes over HTTP, in batches or one by one
+    Events(events::Options),
     /// Rows of JSON a second through POST /v1/usage, and what they cost the node
     Rows {
         /// Rows in all
@@ -334,6 +336,7 @@ async fn start() -> Result<()> {
             };
             roofline::run(&options, &nodes).await
         }
+        Scenario::Events(options) => events::run(&options).await,
         Scenario::Family { accounts } => family::run(accounts).await,
         Scenario::Rows { rows, batch } => rows::run(rows, batch.into()).await,
         Scenario::Ingest {

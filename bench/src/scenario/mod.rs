@@ -4,6 +4,7 @@ pub mod bill_run;
 mod books;
 pub mod closes;
 pub mod collect;
+pub mod events;
 pub mod failover;
 pub mod family;
 pub mod folds;

@@ -47,7 +47,7 @@ const LEFT_MAX: usize = 100;
 pub fn start(context: Arc<Context>, cycle: CycleId) -> ReceiverStream<Result<CloseProgress, ApiError>> {
     let (tell, told) = mpsc::channel(4);
     task::spawn(async move {
-        let mut run = BillRun { context, cycle, refusals: Refusals::default() };
+        let mut run = BillRun { context, cycle, refusals: Refusals::default(), refused_once: BTreeSet::new() };
         if let Err(error) = run.run(&tell).await {
             // The caller may have gone; the run can be repeated.
             let _ = tell.send(Err(error)).await;
@@ -60,6 +60,8 @@ struct BillRun {
     context: Arc<Context>,
     cycle: CycleId,
     refusals: Refusals,
+    /// A cut can be refused because of another bill that is issued a moment later. Only a second refusal is final.
+    refused_once: BTreeSet<AccountId>,
 }
 
 /// Cuts that were refused for good.
@@ -112,7 +114,8 @@ impl BillRun {
                 return Ok(());
             }
             for refusals in try_join_all(parts.iter().map(|part| self.cut(part))).await? {
-                self.refusals.roots.extend(refusals.roots);
+                let again = refusals.roots.into_iter().filter(|(root, _)| !self.refused_once.insert(root.clone()));
+                self.refusals.roots.extend(again);
                 self.refusals.plain = self.refusals.plain.take().or(refusals.plain);
             }
             sleep(PROGRESS_INTERVAL).await;

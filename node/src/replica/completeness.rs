@@ -20,6 +20,8 @@ struct State {
     missing: Option<u64>,
     /// What the last search that ended found on no node, counted by cycle.
     lost: Option<BTreeMap<CycleId, u64>>,
+    /// How many of those are files of record ids.
+    lost_id_runs: u64,
     /// How often the state was replaced by another replica's.
     replaced: u64,
 }
@@ -42,6 +44,19 @@ impl Completeness {
     /// The cycles of those, oldest first.
     pub fn lost_cycles(&self) -> Vec<CycleId> {
         self.known.lock().lost.iter().flat_map(BTreeMap::keys).copied().collect()
+    }
+
+    /// How many of the lost ones are files of record ids.
+    pub fn lost_id_runs(&self) -> u64 {
+        self.known.lock().lost_id_runs
+    }
+
+    /// Records how many files of record ids a search has found on no node.
+    pub fn note_lost_id_runs(&self, search: Search, count: u64) {
+        let mut known = self.known.lock();
+        if known.replaced == search.0 {
+            known.lost_id_runs = count;
+        }
     }
 
     /// Whether all are here, so that one that is not was lost.

@@ -156,6 +156,8 @@ pub struct Replica {
     pub missing_bills: u64,
     /// The cycles of those that no node has that answers.
     pub lost_cycles: Vec<String>,
+    /// How many of `missing_bills` are files of record ids that no reachable node has.
+    pub lost_id_runs: u64,
     /// Where it leads: bills that have been due for more than a minute, and why they wait.
     pub waiting_bills: Option<String>,
 }
@@ -234,6 +236,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             difference,
             missing_bills,
             lost_cycles,
+            lost_id_runs,
             waiting_bills,
         } = replica;
 
@@ -254,7 +257,16 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         }
 
         // Findings about a shard's contents each get a sentence of their own.
-        if *missing_bills > 0 {
+        if *lost_id_runs > 0 {
+            let text = format!(
+                "{lost_id_runs} files of record ids of shard {shard} are missing on node {node}, and no reachable node \
+                 has a copy; late or repeated records whose ids could be in them are rejected until the files expire. \
+                 Bills and counted usage do not depend on these files"
+            );
+            findings.add_text(Severity::Warning, text);
+        }
+        let missing_bills = missing_bills.saturating_sub(*lost_id_runs);
+        if missing_bills > 0 {
             let cycles = if lost_cycles.is_empty() { String::new() } else { format!(" ({})", lost_cycles.join(", ")) };
             let text = format!("{missing_bills} bills or archives of shard {shard}{cycles} are missing on node {node}");
             let next = match (&facts.unreadable_bills, facts.is_alone) {
@@ -533,6 +545,7 @@ impl Context {
             difference,
             missing_bills: shard.completeness().missing().unwrap_or(0),
             lost_cycles: shard.completeness().lost_cycles().iter().map(ToString::to_string).collect(),
+            lost_id_runs: shard.completeness().lost_id_runs(),
             waiting_bills: shard.waiting_bills().load().for_long(),
         }
     }

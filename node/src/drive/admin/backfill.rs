@@ -62,6 +62,7 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
     let view = shard.view(None).await.map_err(closed)?.view;
     let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
     let (mut lost, was_whole) = (BTreeMap::new(), shard.completeness().is_whole());
+    let mut lost_id_runs = 0;
     for cycle in cycles.map_err(|lost| lost.to_string())? {
         // Turns are never closed.
         let _turn = context.backfill_turns.acquire().await;
@@ -95,7 +96,9 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
             );
         }
         *lost.entry(cycle).or_default() += left.len() as u64;
+        lost_id_runs += left.iter().filter(|id| id.is_id_run()).count() as u64;
     }
+    shard.completeness().note_lost_id_runs(search, lost_id_runs);
     lost.retain(|_, count| *count > 0);
     Ok(lost)
 }

@@ -14,6 +14,7 @@ use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::error::Error;
 use reckoner_client::trust::credentials::Credentials;
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::machine::sealing::SEALING_MACHINE;
 use serde_json::json;
 
 use crate::cluster::{self, Machine, Settings};
@@ -143,6 +144,20 @@ impl World {
     /// Waits until the documents are applied.
     pub async fn opened(&self) {
         while !self.shared.lock().open {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// Waits until ids are safe to send. A new shard runs machine version 1 until every node has answered, and that
+    /// version drops the ids that exceed a small memory budget.
+    pub async fn keeps_ids(&self) {
+        let is_upgraded = || {
+            let contexts = || self.machines.iter().filter_map(Machine::context);
+            let replicas = |shard| contexts().filter_map(move |context| context.shards.get(shard));
+            let seals = |shard| replicas(shard).any(|replica| replica.machine_version() >= SEALING_MACHINE);
+            contexts().filter_map(|context| context.meta.map()).any(|map| map.shards().into_iter().all(seals))
+        };
+        while self.settings.ids_bytes_max.is_some() && !is_upgraded() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

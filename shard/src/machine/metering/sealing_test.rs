@@ -125,7 +125,10 @@ fn ids_expire_after_both_their_sealing_and_their_usage_time() {
     shard.stamp.0 += DAY;
     assert_eq!(shard.ok(Command::ExpireIds { before: shard.stamp }), Done::Count(1));
     restore(&mut shard);
-    assert_eq!(send(&mut shard, "acme", [10, 15, 20, 30, 21]), "3 ID_TOO_OLD, 1 duplicate, 1 accepted");
+    assert_eq!(
+        send(&mut shard, "acme", [10, 15, 20, 30, 21]),
+        "1 ID_TOO_OLD, 1 ID_TOO_OLD, 1 ID_TOO_OLD, 1 duplicate, 1 accepted"
+    );
     assert_eq!(send(&mut shard, "globex", [next_month, 5]), "1 duplicate, 1 accepted");
 
     // A new producer has lost nothing, even after its own ids are sealed.

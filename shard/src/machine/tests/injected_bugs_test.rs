@@ -78,7 +78,7 @@ fn faults_of_a_slot_move_are_found() {
     assert_eq!(found(|_| ()), None, "a move as it should be");
     let faults: [(&str, Change); 4] = [
         ("the owner is switched before the marks of producers arrived", |part| part.producers.clear()),
-        ("ids stay behind", |part| part.hours.clear()),
+        ("ids stay behind", |part| part.id_queues.clear()),
         ("a series number means another series", |part| {
             // The numbers of so few series take a byte each.
             part.rows.iter_mut().filter_map(|rows| rows.get_mut(..4)).for_each(|two| two.rotate_left(2));

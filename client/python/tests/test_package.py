@@ -37,6 +37,11 @@ class Vectors(unittest.TestCase):
         for row in VECTORS["answers"]:
             self.assertEqual(errors.is_retried(row["status"]), row["again"])
 
+    def test_a_time_of_another_type_is_named(self):
+        for time in ("2026-12-30T08:00:00Z", 1_800_000_000):
+            with self.assertRaisesRegex(TypeError, "is not a datetime"):
+                values.instant(time)
+
     def test_what_is_copied_is_current(self):
         self.assertTrue(generate.TARGET.read_text() == generate.generate(), "run python generate.py")
         version = json.loads((HERE.parent / "openapi.json").read_text())["info"]["version"]

@@ -70,8 +70,8 @@ impl Compiler<'_> {
         }
         if meter.attributes.iter().any(|name| name == SIZE) {
             let message = format!(
-                "meter {id} lists `{SIZE}` in `attributes`, but that name is reserved: the meter sorts records into \
-                 size classes by quantity (`each_record.sizes`), and stores each record's class in `{SIZE}`"
+                "the attribute name `{SIZE}` is reserved in meter '{id}', because the meter stores each record's size \
+                 class (from `each_record.sizes`) under that name"
             );
             self.problems.error(
                 path,

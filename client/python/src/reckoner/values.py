@@ -28,6 +28,8 @@ def exact(number: int | Decimal | str) -> str:
 
 def instant(at: datetime) -> str:
     """RFC 3339 in UTC."""
+    if not isinstance(at, datetime):
+        raise TypeError(f"{at!r} is not a datetime; pass one with a time zone, such as datetime.now(timezone.utc)")
     if at.utcoffset() is None:
         raise ValueError(f"{at} has no time zone, so its billing cycle is ambiguous; use datetime.now(timezone.utc)")
     return at.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%f").rstrip("0").rstrip(".") + "Z"

@@ -361,7 +361,7 @@ fn report(
     if *records > 0 && totals.duplicate == *records {
         out.say(&format!("all {records} records are duplicates that were already counted; nothing changed"));
     }
-    if let Some(advice) = advice(sender, read, totals, broken.is_some(), is_forgotten) {
+    if let Some(advice) = advice(sender, read, totals, broken, is_forgotten) {
         out.say(advice);
     }
     if !is_good {
@@ -374,11 +374,20 @@ fn report(
 }
 
 /// What can be done with the file now so that each record counts once.
-fn advice(sender: &Sender, read: &Feed, totals: Totals, is_broken: bool, is_forgotten: bool) -> Option<&'static str> {
+fn advice(
+    sender: &Sender,
+    read: &Feed,
+    totals: Totals,
+    broken: Option<&Error>,
+    is_forgotten: bool,
+) -> Option<&'static str> {
     if sender.known_by == KnownBy::Line && sender.epoch.is_none() {
         return Some("nothing was sent; fix the reported lines and push the file again");
     }
-    if is_broken {
+    if broken.and_then(Error::reason) == Some(Reason::ProducerKind) {
+        return Some("push the file with a different --producer name");
+    }
+    if broken.is_some() {
         return Some(
             "the push was interrupted; push the same file again without editing it. Records that were already counted \
              are skipped",

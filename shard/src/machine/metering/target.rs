@@ -106,8 +106,8 @@ impl Target {
         let root = &data.roots[data.series.members[owner as usize].root];
         if root.catalogue() != catalogue {
             let detail = format!(
-                "account '{}' {} at the usage time {at}, but the record was prepared for another customer with a \
-                 different catalogue; look up the account for that time, and send the record again",
+                "account '{}' {} at the usage time {at}, but the record uses a meter from another customer's \
+                 catalogue; send the record again with a meter from this customer's catalogue",
                 member.account,
                 belongs_to(root.name())
             );

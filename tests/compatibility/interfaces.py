@@ -28,6 +28,15 @@ from harness import RELEASES, ROOT, Installation
 FILE_NAME = "interfaces.txt.xz"
 REQUIRES = " requires "
 
+# Parts of a release's own description that never matched its behaviour, by the beginning of their facts.
+MISDESCRIBED = {
+    # Its OpenAPI file gives the schema of the event feed for these bodies. The node has always required CloudEvents.
+    "905223a6": (
+        "http POST /v1/events body application/cloudevents+json ",
+        "http POST /v1/events body application/cloudevents-batch+json ",
+    ),
+}
+
 
 def collect(source: Path, binary: Path, rustdoc: Path | None) -> set[str]:
     """All facts of a checkout and its binary. `rustdoc` has the crates' JSON documentation; it is built if absent."""
@@ -248,6 +257,7 @@ def main() -> int:
     recorded = sorted(RELEASES.glob(f"*/{FILE_NAME}"))
     for path in recorded:
         released = set(lzma.decompress(path.read_bytes()).decode().splitlines())
+        released = {fact for fact in released if not fact.startswith(MISDESCRIBED.get(path.parent.name, ()))}
         found = breaks(released, current)
         print(f"release {path.parent.name}: {len(released)} facts, {len(found)} broken", *found[:200], sep="\n  ")
         failed |= bool(found)

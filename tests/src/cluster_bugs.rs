@@ -194,10 +194,11 @@ pub fn header() -> String {
 
 /// Looks for one fault within its budget.
 pub fn find(program: &Path, fault: Fault) -> BugReport {
-    let extra = ["--layer", &word(fault.layer), "--injected", &word(fault.bug)].map(str::to_owned);
+    let extra = ["--layer", &word(fault.layer), "--bug", &word(fault.bug)].map(str::to_owned);
     let by = (1..=fault.budget).find_map(|seed| {
         let (good, words) = soak::seed(program, seed, &extra);
-        (!good).then(|| (seed, complaint(&words)))
+        // Exit status 2 means that the arguments were rejected, so nothing has run.
+        (!good && !words.contains("ended with exit status: 2;")).then(|| (seed, complaint(&words)))
     });
     BugReport { fault, by }
 }

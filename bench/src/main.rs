@@ -76,7 +76,7 @@ enum Scenario {
         #[arg(long, default_value_t = 10.0)]
         seconds: f64,
     },
-    /// What an event with an id costs the nodes over HTTP, in batches or one by one
+    /// CPU time of the nodes per event with an id over HTTP, in batches or one by one
     Events(events::Options),
     /// Rows of JSON a second through POST /v1/usage, and what they cost the node
     Rows {

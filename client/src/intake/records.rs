@@ -7,7 +7,7 @@ use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex};
 
 use crate::batch::buffer::{BufferedRecord, RecordBuffer};
 
-/// What is known of a record before its catalogue is.
+/// The fields of a record that can be read without its catalogue.
 pub struct RecordHead<'r> {
     pub producer: &'r ProducerId,
     pub account: &'r str,

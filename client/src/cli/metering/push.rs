@@ -35,7 +35,7 @@ use crate::proto;
 pub const PRODUCER: &str = "usage-push";
 /// Rows whose accounts are looked up together.
 const WINDOW: usize = 8_192;
-/// Nobody waits for single rows of a file, so its batches may take this long to fill.
+/// The latency of single rows does not matter for a file, so its batches may take this long to fill.
 const BATCH_AGE_MAX: Duration = Duration::from_millis(250);
 
 /// What `usage push -o json` prints.

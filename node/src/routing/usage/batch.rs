@@ -140,7 +140,7 @@ pub async fn count(
         false => Err(Error::NotLeader { leader: None }),
     };
     let (applied, verdict) = match applied {
-        // Nobody leads for a moment. Who is told where to go loses less time than who comes back later.
+        // The shard has no leader for a moment. A redirect to the next leader is faster than a later retry.
         Err(Error::NotLeader { leader: None }) => return Err(elsewhere(replica.next_leader(ELECTION_MAX).await)),
         Err(error @ Error::Unavailable { .. }) => {
             let known = replica.next_leader(CONFIRM_MAX).await.map(|leader| elsewhere(Some(leader)));

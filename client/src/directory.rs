@@ -1,10 +1,10 @@
 //! Who belongs to whom, as last learnt: account and usage time to root and slot, and the compiled catalogues that give
 //! quantities their scale. All of it is a hint: the machine decides, and its refusals say when to ask again.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::Timestamp;

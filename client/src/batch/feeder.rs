@@ -96,7 +96,9 @@ impl<'a> Feeder<'a> {
                 let is_usable = |member: &&Member| member.holds(record.values.start) && member.catalogue.is_some();
                 let member = cached.members.iter().find(is_usable)?.clone();
                 self.positions.insert(record.account.clone(), self.accounts.len() as u32);
-                self.accounts.push(KnownAccount { id: record.account.clone(), member, series: Vec::new() });
+                // Most accounts use about as many series as the one before.
+                let series = Vec::with_capacity(self.accounts.last().map_or(0, |own| own.series.len().min(16)));
+                self.accounts.push(KnownAccount { id: record.account.clone(), member, series });
                 self.accounts.len() - 1
             }
         };

@@ -1,12 +1,17 @@
 //! What has been learnt of series: their numbers in their slots' tables, by generation. Written once when a reply
 //! arrives, read once a record when a batch is packed, so it is kept small and apart from the names.
 
+use std::sync::Arc;
+
 use reckoner_shard::machine::command::NO_SERIES;
 use reckoner_shard::usage::segment::Reference;
 use reckoner_shard::usage::segment_writer::Writer;
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::records::PendingRecord;
+
+/// Sets of dimensions whose encoding is kept while a batch is packed.
+const ENCODED_MAX: usize = 16;
 
 /// Numbers of all series of one batcher.
 #[derive(Debug, Default)]
@@ -17,6 +22,8 @@ pub(super) struct Numbers {
     /// Where the segment that is being packed has defined a series already.
     defined: Vec<(u32, Reference)>,
     stamp: u32,
+    /// The first sets of dimensions in the open batch, each with a series that has it and its encoding.
+    encoded: Vec<(u32, Vec<u8>)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,6 +44,11 @@ impl Numbers {
     /// What a series is, and the decimals of its quantities.
     pub fn name(&self, index: u32) -> &(SeriesKey, u8) {
         &self.names[index as usize]
+    }
+
+    /// Begins a batch, whose writer has seen no dimensions yet.
+    pub fn begin_batch(&mut self) {
+        self.encoded.clear();
     }
 
     /// Begins a segment of these records: nothing is defined in it.
@@ -74,7 +86,15 @@ impl Numbers {
             return reference;
         }
         let (key, scale) = &self.names[index as usize];
-        let reference = writer.define(key, u32::from(*scale));
+        let is_shared = |(own, _): &(u32, _)| Arc::ptr_eq(&self.names[*own as usize].0.dimensions, &key.dimensions);
+        let at = self.encoded.iter().position(is_shared).unwrap_or(self.encoded.len());
+        if at == self.encoded.len() && at < ENCODED_MAX {
+            self.encoded.push((index, Vec::new()));
+        }
+        let reference = match self.encoded.get_mut(at) {
+            Some((_, bytes)) => writer.define_again(key.account.as_str(), &key.dimensions, u32::from(*scale), bytes),
+            None => writer.define(key, u32::from(*scale)),
+        };
         self.defined[index as usize] = (self.stamp, reference);
         definitions.push(index);
         reference

@@ -148,7 +148,7 @@ impl Columns {
                 "the value '{cell}' is in a column that has no name; add the column's name to the header"
             ));
         }
-        if !row.as_slice().as_bytes().contains(&b'+') {
+        if memchr::memchr(b'+', row.as_slice().as_bytes()).is_none() {
             return Ok(());
         }
         // Digits of it are gone, and two ids may look the same.

@@ -78,7 +78,7 @@ impl<R: Read> TableReader<R> {
         };
 
         let mut swallowed = 0;
-        if self.row.as_slice().as_bytes().contains(&b'\n') {
+        if memchr::memchr(b'\n', self.row.as_slice().as_bytes()).is_some() {
             self.row.trim();
             swallowed = self.row.as_slice().matches('\n').count() as u64;
         }

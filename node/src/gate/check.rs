@@ -179,13 +179,15 @@ impl Gate {
             state.access().token(&text.id).filter(|row| blake3::Hash::from(text.hash()) == row.hash[..]).cloned()
         };
         // It may have been made a moment ago, on another node.
-        if find().is_none() {
+        let mut row = find();
+        if row.is_none() {
             self.guess(from)?;
             self.learn_latest().await?;
+            row = find();
         }
         let unknown =
             || format!("token {} is not recognised: it was revoked, has expired, or is from another cluster", text.id);
-        let row = find().ok_or_else(|| ApiError::unauthenticated(unknown()))?;
+        let row = row.ok_or_else(|| ApiError::unauthenticated(unknown()))?;
 
         let mut accounts = self.accounts.lock();
         if accounts.len() > 2 * TOKENS_MAX {

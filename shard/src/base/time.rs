@@ -44,10 +44,29 @@ impl Timestamp {
 
     /// Parses RFC 3339 with a zone, at most nanoseconds: `2024-09-18T22:00:00Z`.
     pub fn parse(value: &str) -> Result<Self, BadId> {
+        if let Some(time) = Self::of_utc_seconds(value) {
+            return Ok(time);
+        }
         let bad = || BadId::BadForm { kind: "time", value: value.to_owned(), example: "2024-09-18T22:00:00Z" };
         let time: jiff::Timestamp = value.parse().map_err(|_| bad())?;
         let nanoseconds = i64::try_from(time.as_nanosecond()).map_err(|_| out_of_range("time", &value))?;
         Self(nanoseconds).check_range("time")
+    }
+
+    /// Reads `2024-09-18T22:00:00Z`, the form of most usage times, several times faster than the general parser.
+    /// Returns `None` for every other text, valid or not.
+    fn of_utc_seconds(value: &str) -> Option<Self> {
+        let text: &[u8; 20] = value.as_bytes().try_into().ok()?;
+        let pair = |at: usize| {
+            let (tens, ones) = (text[at].wrapping_sub(b'0'), text[at + 1].wrapping_sub(b'0'));
+            (tens < 10 && ones < 10).then(|| (tens * 10 + ones) as i8)
+        };
+        let year = i16::from(pair(0)?) * 100 + i16::from(pair(2)?);
+        if [4, 7, 10, 13, 16, 19].map(|at| text[at]) != *b"--T::Z" || !YEARS.contains(&year) {
+            return None;
+        }
+        let civil = jiff::civil::DateTime::new(year, pair(5)?, pair(8)?, pair(11)?, pair(14)?, pair(17)?, 0).ok()?;
+        Some(Self(Offset::UTC.to_timestamp(civil).ok()?.as_second() * SECOND))
     }
 
     /// The first instant of a day, UTC.
@@ -311,6 +330,19 @@ as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_short_parser_agrees_with_the_general_one() {
+        let good = "2024-02-29T23:59:59Z";
+        assert_eq!(Timestamp::of_utc_seconds(good), Some(Timestamp(1_709_251_199 * SECOND)));
+        for (at, letter) in (0..good.len()).flat_map(|at| (' '..='~').map(move |letter| (at, letter))) {
+            let text = format!("{}{letter}{}", &good[..at], &good[at + 1..]);
+            if let Some(time) = Timestamp::of_utc_seconds(&text) {
+                assert_eq!(i128::from(time.0), text.parse::<jiff::Timestamp>().unwrap().as_nanosecond(), "{text}");
+                assert!(time.check_range("time").is_ok(), "{text}");
+            }
+        }
+    }
 
     #[test]
     fn a_day_in_another_form_is_shown_a_day() {

@@ -16,6 +16,7 @@ impl Driver {
     pub(super) fn pack(&mut self, mut runs: VecDeque<Run>) -> (Bytes, Vec<RunInFlight>, VecDeque<Run>) {
         let mut writer = Writer::new();
         let mut sent = Vec::new();
+        self.numbers.begin_batch();
         while let Some(mut run) = runs.pop_front() {
             let room = BATCH_RECORDS_MAX - writer.records();
             if room == 0 || writer.bytes() >= BATCH_BYTES_FULL {

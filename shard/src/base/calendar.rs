@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
-use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::time::{CycleId, DAY, HOUR, MINUTE, Period, SECOND, Timestamp};
+use super::time::{CycleId, DAY, HOUR, MINUTE, Period, Timestamp, first_of};
 
 /// Changes of a zone's clocks: two a year for centuries.
 pub const ZONE_OFFSETS_MAX: usize = 1_000;
@@ -177,9 +176,9 @@ impl Calendar {
 /// A day of a month that is counted from year 0, or that month's last. Years far beyond those that are kept are cut.
 pub fn day_of_month(month: i32, day: u8) -> Timestamp {
     let month = month.clamp(1_800 * 12, 2_250 * 12);
-    let first = Date::new((month / 12) as i16, (month % 12 + 1) as i8, 1).expect("it is a month of the calendar");
-    let seconds = first.duration_since(Date::constant(1970, 1, 1)).as_secs();
-    Timestamp(seconds * SECOND + i64::from(day.min(first.days_in_month() as u8) - 1) * DAY)
+    let first = |month: i32| first_of((month / 12) as i16, (month % 12 + 1) as u8).0;
+    let at = first(month) + i64::from(day - 1) * DAY;
+    Timestamp(if day <= 28 { at } else { at.min(first(month + 1) - DAY) })
 }
 
 /// False of the ends of periods that have none, which stay as they are.

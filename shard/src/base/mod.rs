@@ -10,6 +10,7 @@ pub mod packed;
 pub mod party;
 pub mod payment_terms;
 pub mod problem;
+pub(crate) mod protobuf;
 pub mod refusal;
 pub(crate) mod schema;
 pub mod sorted_map;

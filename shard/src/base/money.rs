@@ -244,7 +244,7 @@ impl Money {
     /// Rounded to `decimals` (0 to 12, or below zero for tens and hundreds: -12 at the least).
     pub fn round(self, decimals: i32, mode: Rounding) -> Option<Money> {
         let step = power_of_ten(SCALE.checked_add_signed(-decimals)?);
-        multiply_divide(self.0, 1, step, mode)?.checked_mul(step).map(Money)
+        super::wide::product(multiply_divide(self.0, 1, step, mode)?, step).map(Money)
     }
 }
 

@@ -194,10 +194,16 @@ impl CycleId {
     }
 }
 
-fn first_of(year: i16, month: u8) -> Timestamp {
-    let date = Date::new(year, month as i8, 1).expect("a cycle is a month of the calendar");
-    Timestamp(date.duration_since(Date::constant(1970, 1, 1)).as_secs() * SECOND)
+/// The first instant of a month, in UTC. A bill asks for it dozens of times, so it is plain arithmetic.
+pub(super) fn first_of(year: i16, month: u8) -> Timestamp {
+    // Counting years from March puts the leap day last. Then every five months have 153 days.
+    let (year, month) = (year as u32 - u32::from(month < 3), (u32::from(month) + 9) % 12);
+    let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5;
+    Timestamp((i64::from(days) - DAYS_BEFORE_1970) * DAY)
 }
+
+/// From 1 March of the year 0.
+const DAYS_BEFORE_1970: i64 = 719_468;
 
 impl fmt::Display for CycleId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -330,6 +336,14 @@ as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn months_begin_where_the_calendar_says() {
+        for (year, month) in (1_800..=2_250).flat_map(|year| (1..=12).map(move |month| (year, month))) {
+            let since = Date::new(year, month, 1).unwrap().duration_since(Date::constant(1970, 1, 1));
+            assert_eq!(first_of(year, month as u8).0, since.as_secs() * SECOND, "{year}-{month}");
+        }
+    }
 
     #[test]
     fn the_short_parser_agrees_with_the_general_one() {

@@ -58,10 +58,16 @@ pub fn product(a: i128, b: i128) -> Option<i128> {
 /// `a * b / c` in 256 bits, rounded once; `None` where the result does not fit 128 bits.
 pub fn multiply_divide(a: i128, b: i128, c: i128, mode: Rounding) -> Option<i128> {
     // Nearly all amounts are above zero and need no more than 128 bits, which is several times faster.
-    if let Some(product) = product(a, b).filter(|product| *product >= 0 && c > 0 && mode == Rounding::HalfUp) {
+    if let Some(product) = product(a, b).filter(|product| *product >= 0 && c > 0) {
         let quotient = (product as u128 / c as u128) as i128;
         let rest = product - quotient * c;
-        return Some(quotient + i128::from(rest >= c - rest));
+        let goes_up = match mode {
+            Rounding::HalfUp => rest >= c - rest,
+            Rounding::HalfEven => rest > c - rest || rest == c - rest && quotient % 2 == 1,
+            Rounding::Up | Rounding::Ceil => rest > 0,
+            Rounding::Down | Rounding::Floor => false,
+        };
+        return Some(quotient + i128::from(goes_up));
     }
     multiply_divide_wide(a, b, c, mode)
 }
@@ -125,6 +131,16 @@ pub fn split(total: i128, weights: &[i128]) -> Option<Vec<i128>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn narrow_products_round_like_wide_ones() {
+        use Rounding::{Ceil, Down, Floor, HalfEven, HalfUp, Up};
+        for mode in [HalfUp, HalfEven, Up, Down, Ceil, Floor] {
+            for (a, c) in (-9..=9).flat_map(|a| (1..=6).map(move |c| (a, c))) {
+                assert_eq!(multiply_divide(a, 3, c, mode), multiply_divide_wide(a, 3, c, mode), "{a} {c} {mode:?}");
+            }
+        }
+    }
     use proptest::prelude::*;
 
     #[test]

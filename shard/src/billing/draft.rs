@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::adjustments::returned::ReturnedCharge;
 use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
@@ -25,6 +27,9 @@ use crate::pricing::order::Stage;
 use crate::pricing::rounding::RoundingRule;
 use crate::usage::series::SeriesKey;
 
+/// Searching this many charges is faster than an index of them.
+const CHARGES_SEARCHED_MAX: usize = 16;
+
 /// A bill in the making. Its items are its series, then what clauses charge.
 pub struct Draft<'a> {
     pub payer: &'a AccountId,
@@ -32,7 +37,7 @@ pub struct Draft<'a> {
     pub items: Vec<usize>,
     /// What clauses charge: the items after the series.
     pub charges: Vec<Charge>,
-    /// Their places, by who bears them, service and clause.
+    /// The places of those beyond the first [`CHARGES_SEARCHED_MAX`], by who bears them, service and clause.
     charge_places: BTreeMap<(AccountId, Box<str>, ClauseId), usize>,
     pub lines: Vec<Line>,
     /// The payer has usage without a price, which its bill names.
@@ -41,9 +46,9 @@ pub struct Draft<'a> {
     pub net: Vec<Money>,
     /// Of each item: what the stages so far came to. A clause looks at these and never at all lines before it, so that
     /// a fold grows with series x clauses.
-    sums: Vec<Vec<StageSum>>,
+    sums: Vec<SmallVec<[StageSum; 1]>>,
     /// Of each item: the ids of the lines that its price or its fees charged.
-    charged: Vec<Vec<u32>>,
+    charged: Vec<SmallVec<[u32; 4]>>,
     /// Of usage lines, by their ids: what private rates changed of their amounts, and what commitments on usage added.
     repriced: BTreeMap<u32, Money>,
     overage: BTreeMap<u32, Money>,
@@ -113,6 +118,16 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// Makes room for this many series and usage lines, and for what clauses add to a small bill.
+    pub(in crate::billing) fn reserve(&mut self, series: usize, lines: usize) {
+        let more = series.min(16) + 1;
+        self.items.reserve_exact(series);
+        self.net.reserve_exact(series + more);
+        self.sums.reserve_exact(series + more);
+        self.charged.reserve_exact(series + more);
+        self.lines.reserve_exact(lines + more);
+    }
+
     /// The place of a payer's draft, made where the payer has none.
     pub fn index_of(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
         match drafts.binary_search_by(|draft| draft.payer.cmp(payer)) {
@@ -148,8 +163,8 @@ impl<'a> Draft<'a> {
 
     fn begin_item(&mut self) {
         self.net.push(Money::ZERO);
-        self.sums.push(Vec::new());
-        self.charged.push(Vec::new());
+        self.sums.push(SmallVec::new());
+        self.charged.push(SmallVec::new());
     }
 
     /// Adds a line to an item; its id is filled in here.
@@ -220,12 +235,20 @@ impl<'a> Draft<'a> {
         clause: &ClauseId,
         line: Line,
     ) -> Result<usize, FoldError> {
-        let key = (account.clone(), service.into(), clause.clone());
-        let index = *self.charge_places.entry(key).or_insert_with(|| {
+        let is_it =
+            |own: &Charge| own.series.service == service && own.clause == *clause && own.series.account == *account;
+        let index = match self.charges.iter().take(CHARGES_SEARCHED_MAX).position(is_it) {
+            Some(index) => index,
+            None if self.charges.len() < CHARGES_SEARCHED_MAX => self.charges.len(),
+            None => {
+                let key = (account.clone(), service.into(), clause.clone());
+                *self.charge_places.entry(key).or_insert(self.charges.len())
+            }
+        };
+        if index == self.charges.len() {
             let series = SeriesKey::new(account.clone(), service, clause.as_str(), "", "", Vec::new());
             self.charges.push(Charge { series, clause: clause.clone(), stage: line.stage });
-            self.charges.len() - 1
-        });
+        }
         if self.items.len() + index == self.net.len() {
             self.begin_item();
         }

@@ -2,6 +2,7 @@
 //! reads no clock and no state; the order in which counters come does not matter.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::adjustments::paid_terms::{exchange_of, return_taxes};
 use super::adjustments::payments::PaymentNotes;
@@ -10,7 +11,9 @@ use super::adjustments::tallies::{ReturnedTally, Tallies};
 use super::adjustments::year_returns::{self, YearReturns, year_returns};
 use super::annual::annual_tiers::year_pools;
 use super::annual::year_ladders::{YearLadders, year_of_fold};
-use super::body::bill::{BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, Source, UnpricedUsage};
+use super::body::bill::{
+    BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
+};
 use super::clauses::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
 use super::input::{FoldError, FoldInput};
@@ -44,7 +47,7 @@ pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsL
 }
 
 /// Folds under a contract that is in force and has its plans expanded.
-fn fold_under<'a>(
+pub(super) fn fold_under<'a>(
     input: &FoldInput<'a>,
     contract: Option<&'a Contract>,
     plans: &'a PlanTerms,
@@ -134,9 +137,14 @@ fn fold_under<'a>(
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
-    let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
-    let bodies = drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft));
-    Ok((bodies.collect::<Result<_, _>>()?, charged.grants_left))
+    let pools = charged.pools.into_iter().map(|pool| (Some(pool), None)).collect();
+    let mut builder = BillBuilder { input, contract, stages, used: &used, quantities: &charged.quantities, pools };
+    let mut bodies = Vec::with_capacity(drafts.len());
+    while let Some(draft) = drafts.pop() {
+        bodies.push(builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft, drafts.is_empty())?);
+    }
+    bodies.reverse();
+    Ok((bodies, charged.grants_left))
 }
 
 /// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.
@@ -156,27 +164,35 @@ fn drafts<'a>(
     charged: &mut UsageCharges<'a>,
     with_unpriced: impl Iterator<Item = &'a AccountId>,
 ) -> Result<Vec<Draft<'a>>, FoldError> {
-    // Count each payer's usage lines first, so that one allocation holds them.
-    let mut lines: BTreeMap<&'a AccountId, usize> = BTreeMap::new();
-    charged.charges.iter().for_each(|charge| *lines.entry(used[charge.item].payer).or_default() += 1);
-    let with_room = |(payer, lines)| {
-        let mut draft = Draft::new(payer);
-        draft.lines.reserve_exact(lines);
-        (payer, draft)
-    };
-    let mut drafts: BTreeMap<&'a AccountId, Draft<'a>> = lines.into_iter().map(with_room).collect();
+    // Series of one payer mostly follow each other. Count them first, so that one allocation holds their lines.
+    let mut drafts: Vec<Draft<'a>> = Vec::with_capacity(1);
+    let (mut sizes, mut rest, mut until) = (Vec::new(), &charged.charges[..], 0);
+    for run in used.chunk_by(|one, next| std::ptr::eq(one.payer, next.payer)) {
+        until += run.len();
+        let lines = rest.partition_point(|charge| charge.item < until);
+        rest = &rest[lines..];
+        sizes.push((run[0].payer, run.len(), lines));
+    }
+    sizes.sort_unstable();
+    for runs in sizes.chunk_by(|one, next| one.0 == next.0) {
+        let (series, lines) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.1, sum.1 + run.2));
+        drafts.push_mut(Draft::new(runs[0].0)).reserve(series, lines);
+    }
 
     // Charges come in the order of their series, so one pass turns them into lines.
-    let mut charges = std::mem::take(&mut charged.charges).into_iter().peekable();
+    let mut charges = std::mem::take(&mut charged.charges).into_iter();
+    let mut at = 0;
     for (index, used) in used.iter().enumerate() {
-        let is_idle = (!used.measured.is_used() || charged.dropped.contains_key(&index))
-            && charges.peek().is_none_or(|charge| charge.item != index);
-        if is_idle {
+        let count = charges.as_slice().iter().take_while(|charge| charge.item == index).count();
+        if count == 0 && (!used.measured.is_used() || charged.dropped.contains_key(&index)) {
             continue;
         }
-        let draft = drafts.entry(used.payer).or_insert_with(|| Draft::new(used.payer));
+        if !std::ptr::eq(drafts[at].payer, used.payer) {
+            at = Draft::index_of(used.payer, &mut drafts);
+        }
+        let draft = &mut drafts[at];
         let item = draft.begin(index);
-        while let Some(charge) = charges.next_if(|charge| charge.item == index) {
+        for charge in charges.by_ref().take(count) {
             let line = Line {
                 id: 0,
                 stage: Stage::Usage,
@@ -191,29 +207,35 @@ fn drafts<'a>(
             draft.add(item, line)?;
         }
     }
+    drafts.retain(|draft| !draft.items.is_empty());
 
     // A payer without usage may still need a bill.
     for own in std::mem::take(&mut charged.returned) {
-        drafts.entry(own.payer).or_insert_with(|| Draft::new(own.payer)).returned.push(own);
+        draft_of(own.payer, &mut drafts).returned.push(own);
     }
     for payer in with_unpriced {
-        drafts.entry(payer).or_insert_with(|| Draft::new(payer)).has_unpriced = true;
+        draft_of(payer, &mut drafts).has_unpriced = true;
     }
 
     // That a year is settled is noted also where its last cycle charges nothing: on any bill that there is.
     let is_note = |draw: &&Draw<'_>| draw.balance.kind == BalanceKind::PoolMinimum;
     let (notes, others): (Vec<_>, Vec<_>) = charged.draws.iter().partition(is_note);
     for draw in &others {
-        drafts.entry(draw.payer).or_insert_with(|| Draft::new(draw.payer));
+        draft_of(draw.payer, &mut drafts);
     }
-    let any = drafts.keys().next().copied().or_else(|| notes.iter().map(|draw| draw.payer).min());
+    let any = drafts.first().map(|draft| draft.payer).or_else(|| notes.iter().map(|draw| draw.payer).min());
     for draw in others.into_iter().chain(notes) {
-        let payer = if drafts.contains_key(draw.payer) { draw.payer } else { any.unwrap_or(draw.payer) };
-        let draft = drafts.entry(payer).or_insert_with(|| Draft::new(payer));
+        let has_draft = drafts.binary_search_by(|draft| draft.payer.cmp(draw.payer)).is_ok();
+        let draft = draft_of(if has_draft { draw.payer } else { any.unwrap_or(draw.payer) }, &mut drafts);
         let overflow = || FoldError::Overflow { what: format!("balance {}", draw.balance) };
         draft.draw(&draw.balance, draw.before, draw.amount).ok_or_else(overflow)?;
     }
-    Ok(drafts.into_values().collect())
+    Ok(drafts)
+}
+
+fn draft_of<'a, 'd>(payer: &'a AccountId, drafts: &'d mut Vec<Draft<'a>>) -> &'d mut Draft<'a> {
+    let at = Draft::index_of(payer, drafts);
+    &mut drafts[at]
 }
 
 /// What all bodies of a hierarchy share.
@@ -222,11 +244,13 @@ struct BillBuilder<'a> {
     contract: Option<&'a Contract>,
     stages: &'a [Stage],
     used: &'a [PricedSeries<'a>],
-    charged: &'a UsageCharges<'a>,
+    quantities: &'a [i128],
+    /// Each with its number on the bill that is being built, if that has it.
+    pools: Vec<(Option<SharedPool>, Option<u32>)>,
 }
 
 impl BillBuilder<'_> {
-    fn body(&self, unpriced: Vec<UnpricedUsage>, draft: Draft<'_>) -> Result<BillBody, FoldError> {
+    fn body(&mut self, unpriced: Vec<UnpricedUsage>, draft: Draft<'_>, is_last: bool) -> Result<BillBody, FoldError> {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
         let Draft { payer, items, charges, mut lines, net, balances, .. } = draft;
         let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
@@ -244,18 +268,7 @@ impl BillBuilder<'_> {
         let due = if exchange.is_some() { total } else { payable };
         assert!(whole == due, "all lines sum to the payable, or to what is converted");
 
-        // The bill lists only the pools of its own lines, numbered in order of first use.
-        let mut pools = Vec::new();
-        let mut indexes = BTreeMap::new();
-        for line in &mut lines {
-            line.pool = line.pool.map(|pool| {
-                *indexes.entry(pool).or_insert_with(|| {
-                    pools.push(self.charged.pools[pool as usize].clone());
-                    pools.len() as u32 - 1
-                })
-            });
-        }
-
+        let pools = self.pools_of(&mut lines, is_last);
         Ok(BillBody {
             root: hierarchy.root.clone(),
             payer: payer.clone(),
@@ -287,6 +300,22 @@ impl BillBuilder<'_> {
         })
     }
 
+    /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.
+    fn pools_of(&mut self, lines: &mut [Line], is_last: bool) -> Vec<SharedPool> {
+        let (mut pools, mut listed) = (Vec::new(), Vec::new());
+        for index in lines.iter_mut().filter_map(|line| line.pool.as_mut()) {
+            let (pool, number) = &mut self.pools[*index as usize];
+            if number.is_none() {
+                *number = Some(pools.len() as u32);
+                pools.extend(if is_last { pool.take() } else { pool.clone() });
+                listed.extend((!is_last).then_some(*index as usize));
+            }
+            *index = number.unwrap_or_default();
+        }
+        listed.into_iter().for_each(|index| self.pools[index].1 = None);
+        pools
+    }
+
     fn item(&self, index: usize) -> Item {
         let used = &self.used[index];
         let (meter, sku) = (self.input.catalogue.meter(used.measured.meter), self.input.catalogue.sku(used.sku));
@@ -296,7 +325,7 @@ impl BillBuilder<'_> {
             sku: sku.id.clone(),
             unit: sku.unit.clone(),
             counted: CounterValue { value: used.measured.shown, scale: meter.scale, records: used.records },
-            quantity: Quantity(self.charged.quantities[index]),
+            quantity: Quantity(self.quantities[index]),
         }
     }
 }
@@ -307,7 +336,7 @@ pub(super) fn item_of(charge: Charge) -> Item {
         series: charge.series,
         meter: None,
         sku: SkuId::new(charge.clause.as_str()).expect("a clause's name is a good name"),
-        unit: "".into(),
+        unit: Arc::default(),
         counted: CounterValue::default(),
         quantity: Quantity::ZERO,
     }

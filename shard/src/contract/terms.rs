@@ -224,6 +224,9 @@ impl Contract {
     pub fn clauses_of(&self, stage: Stage, cycle: CycleId) -> Vec<&Clause> {
         let of_stage = |clause: &&Clause| clause.stages().contains(&stage) && clause.is_in_force(cycle);
         let mut clauses: Vec<&Clause> = self.clauses.iter().filter(of_stage).collect();
+        if clauses.len() < 2 {
+            return clauses;
+        }
         clauses.sort_by_key(|clause| clause.rank());
         // From the last key to the first: each sort keeps what the one before put in order.
         for key in self.credit_order.iter().rev() {

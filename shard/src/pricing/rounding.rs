@@ -4,7 +4,7 @@ use ethnum::I256;
 
 use super::document::RoundingAt;
 use crate::base::money::{Money, Rate, SCALE};
-use crate::base::wide::{Rounding, divide, power_of_ten};
+use crate::base::wide::{Rounding, divide, multiply_divide, power_of_ten, product};
 
 /// When and to what amounts are rounded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +33,15 @@ impl RoundingRule {
 
     /// The tax at a `share` that an amount has in it, where all its taxes come to `included`; rounded once.
     pub fn share_within(&self, amount: Money, share: Rate, included: Rate) -> Option<Money> {
-        let product = I256::from(amount.0) * I256::from(share.0);
-        let steps = divide(product, I256::from(Rate::ONE.0 + included.0) * I256::from(self.step()), self.mode);
-        i128::try_from(steps).ok()?.checked_mul(self.step()).map(Money)
+        let (whole, step) = (Rate::ONE.0 + included.0, self.step());
+        let steps = match product(whole, step) {
+            Some(divisor) => multiply_divide(amount.0, share.0, divisor, self.mode)?,
+            None => {
+                let (exact, divisor) = (I256::from(amount.0) * I256::from(share.0), I256::from(whole) * step);
+                i128::try_from(divide(exact, divisor, self.mode)).ok()?
+            }
+        };
+        product(steps, step).map(Money)
     }
 
     /// The smallest payable difference, as an integer at the scale of money.

@@ -1,13 +1,14 @@
 //! Series: an account on a meter with its actual operation, region and attribute values, and its dense number within a
 //! slot. Every string is kept once; what a series counted lives in [`super::counter`].
 
+use std::cmp::Ordering;
+use std::hash::{BuildHasher, Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
-use std::hash::BuildHasher;
 
 use super::chunks::Chunks;
 use super::counter::Meta;
@@ -25,7 +26,7 @@ pub const MEMBERS_PER_SLOT_MAX: usize = 1 << 24;
 pub const METRICS_PER_SLOT_MAX: usize = 1 << 22;
 
 /// What a record names besides its account.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 pub struct Dimensions {
     pub service: String,
     pub usage_type: String,
@@ -35,6 +36,39 @@ pub struct Dimensions {
     pub region: String,
     /// Strictly sorted by key.
     pub attributes: Vec<(String, String)>,
+}
+
+impl Dimensions {
+    fn names(&self) -> [&str; 4] {
+        [&self.service, &self.usage_type, &self.operation, &self.region]
+    }
+}
+
+// These compare the fields in order, as derived ones would, but are fast for empty texts too: see `is_same_text`.
+impl PartialEq for Dimensions {
+    fn eq(&self, other: &Dimensions) -> bool {
+        self.names().into_iter().zip(other.names()).all(|(one, other)| is_same_text(one, other))
+            && self.attributes == other.attributes
+    }
+}
+
+impl Ord for Dimensions {
+    fn cmp(&self, other: &Dimensions) -> Ordering {
+        let mut names = self.names().into_iter().zip(other.names()).map(|(one, other)| compare_texts(one, other));
+        names.find(|order| order.is_ne()).unwrap_or_else(|| self.attributes.cmp(&other.attributes))
+    }
+}
+
+impl PartialOrd for Dimensions {
+    fn partial_cmp(&self, other: &Dimensions) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for Dimensions {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.names(), &self.attributes).hash(state);
+    }
 }
 
 /// The full name of a series. Its dimensions are read as its own fields: `key.service`.
@@ -201,6 +235,13 @@ pub fn series_hash(account: &str, dimensions: u64) -> u64 {
 #[inline]
 pub fn is_same_text(one: &str, other: &str) -> bool {
     one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(one, other)| one == other)
+}
+
+/// Orders texts like `str::cmp`, for the same reason as [`is_same_text`].
+#[inline]
+pub fn compare_texts(one: &str, other: &str) -> Ordering {
+    let different = one.bytes().zip(other.bytes()).find(|(one, other)| one != other);
+    different.map_or_else(|| one.len().cmp(&other.len()), |(one, other)| one.cmp(&other))
 }
 
 fn is_same(dimensions: &Dimensions, definition: &Definition<'_>) -> bool {

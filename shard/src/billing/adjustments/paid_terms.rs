@@ -119,6 +119,9 @@ impl Terms<'_> {
 
 /// Gives back the taxes of what comes back.
 pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &RoundingRule) -> Result<(), FoldError> {
+    if draft.returned.is_empty() {
+        return Ok(());
+    }
     let mut bases: BTreeMap<(PaidTax, Box<str>, Rate), Money> = BTreeMap::new();
     let overflow = || FoldError::Overflow { what: "the tax on proration credits and rebates".to_owned() };
     for ReturnedCharge { service, amount, taxes, .. } in std::mem::take(&mut draft.returned) {
@@ -132,8 +135,9 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &Roundin
         let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
         let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);
         let line = Line { id: 0, stage, item: None, source, quantity: None, rate, amount, pool: None, slice: None };
-        let payer = draft.payer;
-        for line in tax_lines(line, Some(included).filter(|_| share < Rate::ZERO), rounding).ok_or_else(overflow)? {
+        let (payer, included, mut lines) = (draft.payer, Some(included).filter(|_| share < Rate::ZERO), Vec::new());
+        tax_lines(line, included, rounding, |line| lines.push(line)).ok_or_else(overflow)?;
+        for line in lines {
             draft.charge(payer, &service, &clause, line)?;
         }
     }
@@ -146,14 +150,20 @@ pub(in crate::billing) fn tax_lines(
     mut tax: Line,
     included: Option<Rate>,
     rounding: &RoundingRule,
-) -> Option<Vec<Line>> {
+    mut take: impl FnMut(Line),
+) -> Option<()> {
     let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };
     tax.amount = rounding.share_within(*base, tax.rate?, included.unwrap_or_default())?;
-    let Some(included) = included.filter(|_| !tax.amount.is_zero()) else {
-        return Some(Vec::from_iter((!tax.amount.is_zero()).then_some(tax)));
-    };
-    let source = Source::Clause { clause: clause.clone(), text: text.clone(), base: *base, tier: None, drawn: true };
-    *base = base.checked_sub(rounding.share_within(*base, included, included)?)?;
-    let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
-    Some(vec![tax, within])
+    match included {
+        _ if tax.amount.is_zero() => (),
+        None => take(tax),
+        Some(included) => {
+            let (clause, text) = (clause.clone(), text.clone());
+            let source = Source::Clause { clause, text, base: *base, tier: None, drawn: true };
+            *base = base.checked_sub(rounding.share_within(*base, included, included)?)?;
+            let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
+            [tax, within].into_iter().for_each(take);
+        }
+    }
+    Some(())
 }

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use smallvec::smallvec;
+
 use super::year_cost::YearCost;
 use super::year_ladders::{YearLadders, year_of_fold};
 use crate::base::id::{AccountId, PriceId};
@@ -13,7 +15,7 @@ use crate::billing::adjustments::returned::TakenBack;
 use crate::billing::adjustments::year_returns::EarlierCharges;
 use crate::billing::body::bill::{PricePart, Source};
 use crate::billing::input::{FoldError, FoldInput};
-use crate::billing::rating::attribute::prorata;
+use crate::billing::rating::attribute::{Parts, prorata};
 use crate::billing::rating::rating_input::IdleSeries;
 use crate::billing::rating::usage_stage::{ChargeReason, Draw, Members, UsageStage, sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -90,7 +92,7 @@ impl YearPool<'_> {
 }
 
 /// Series over which amounts of a pool are divided, each with its weight.
-type Shares = (Members, Vec<i128>);
+type Shares = (Members, Parts);
 
 impl<'a> UsageStage<'a> {
     /// The pool of some members; `None` where it is of the cycle.
@@ -152,7 +154,7 @@ impl<'a> UsageStage<'a> {
     fn bearers(&self, members: &Members) -> Shares {
         let weights = [self.amounts(members, None), self.brought(members, None)];
         let found = weights.into_iter().find(|weights| weights.iter().any(|weight| *weight != 0));
-        found.map_or_else(|| (vec![self.home], vec![0]), |weights| (members.clone(), weights))
+        found.map_or_else(|| (smallvec![self.home], smallvec![0]), |weights| (members.clone(), weights))
     }
 
     /// Takes back what earlier cycles cost less by now, and adds the line of a year's maximum that is passed. Answers
@@ -223,7 +225,7 @@ impl<'a> UsageStage<'a> {
         self.carry(&year.shortfall(self.context.cycle), missing, shares);
         if settles {
             // Once for a year, also where it ended with a contract before and went on.
-            self.carry(&minimum, least - ladders.before(&minimum), &(vec![shares.0[0]], vec![0]));
+            self.carry(&minimum, least - ladders.before(&minimum), &(smallvec![shares.0[0]], smallvec![0]));
         }
     }
 

@@ -3,7 +3,8 @@
 use super::*;
 use crate::base::money::Money;
 use crate::base::time::CycleId;
-use crate::billing::body::wire::{narrow, stage_of};
+use crate::billing::body::bill::CounterValue;
+use crate::billing::body::wire::{Figures, narrow, stage_number, stage_of, wide};
 
 #[test]
 fn integers_of_any_size_and_sign_come_back() {
@@ -68,4 +69,54 @@ fn a_body_with_a_figure_too_few_or_too_many_is_malformed() {
         change(&mut body);
         assert!(matches!(decode(&body.encode_to_vec()), Err(CodecError::Malformed(_))), "change {at}");
     }
+}
+
+/// The encoder does not use the messages, so each of their fields is compared here.
+#[test]
+fn the_encoder_writes_every_field_as_the_messages_do() {
+    use crate::billing::body::bill::{
+        BalanceChange, ContractVersion, Difference, Line, PoolSlice, PricePart, RefundedBill, SharedPool, Source, Tier,
+        UnpricedReason, UnpricedUsage,
+    };
+    use crate::pricing::pool::SplitKey;
+    use crate::usage::series::SeriesKey;
+
+    fn of<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
+        text.parse().unwrap()
+    }
+    let mut body = decode(&small_body().encode_to_vec()).unwrap();
+    let (large, tier) = (Money(i128::MIN / 3), Tier { index: 2, begin: of("5"), end: Some(of("9")) });
+    let series = SeriesKey::new(of("lab"), "s3", "", "put", "eu", vec![("class".into(), "x".repeat(128))]);
+    let (period, line) = (body.cycle.period(), body.lines[0].clone());
+    let sources = [
+        Source::Price { price: of("p"), tier, package: Some(of("10")) },
+        Source::PricePart { price: of("p"), part: PricePart::Minimum { least: large } },
+        Source::Fee { fee: of("fee"), subscription: of("main"), of: period, part: period },
+        Source::Clause { clause: of("vat"), text: "VAT".into(), base: large, tier: Some(tier), drawn: true },
+        Source::Refund { number: 300 },
+    ];
+    for (id, source) in (2..).zip(sources) {
+        body.lines.push(Line { id, source, rate: Some(of("0")), pool: Some(0), slice: Some(1), ..line.clone() });
+    }
+    let slices = vec![PoolSlice { tier, quantity: of("4"), rate: of("0.1"), amount: large }; 4];
+    let keys = vec![(SplitKey::Customer, "acme".into()), (SplitKey::Attribute("class".into()), "y".into())];
+    body.pools.push(SharedPool { id: of("p"), keys, quantity: of("9"), slices });
+    body.items[0].series = series.clone();
+    let (meter, counted, reason) = (of("m"), body.items[0].counted, UnpricedReason::NoSku);
+    body.unpriced.push(UnpricedUsage { series, meter, counted, reason });
+    body.balances.push(BalanceChange { key: of("credit/promo"), before: Money::ZERO, change: large });
+    let (reason, reference) = ("why".into(), "r".into());
+    body.refund = Some(RefundedBill { number: 1, body: [1; 32], asked: large, left: large, reason, reference });
+    body.difference = Some(Difference { interim: true, earlier: vec![[2; 32]] });
+    body.contract = Some(ContractVersion { effective: body.cycle, hash: [3; 32] });
+    body.stages = crate::pricing::order::DEFAULT_ORDER.into();
+    (body.payer, body.pro_forma, body.until) = (of("payer"), Some(of("group")), Some(period.from));
+    (body.machine, body.already_refunded, body.total) = (2, large, large);
+
+    let mut encoder = Encoder::default();
+    let bytes = encoder.encode(&body).to_vec();
+    assert_eq!(wire::Body::decode(&bytes[..]).unwrap().encode_to_vec(), bytes);
+    assert_eq!(decode(&bytes).unwrap(), body);
+    let small = small_body().encode_to_vec();
+    assert_eq!(encoder.encode(&decode(&small).unwrap()), small, "nothing is left of the bill before");
 }

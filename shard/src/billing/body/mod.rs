@@ -4,6 +4,7 @@ pub mod bill;
 pub mod blend;
 mod body_reader;
 pub mod codec;
+pub(super) mod encoder;
 pub mod explain;
 pub(super) mod field_numbers;
 pub mod overview;

@@ -1,6 +1,7 @@
 //! Taxes: those that are added to what was charged, and those that prices have in them (BILLING.md decision 25).
 
-use std::collections::BTreeMap;
+use smallvec::SmallVec;
+use smol_str::SmolStr;
 
 use super::derived::{DerivedLine, derived, overflow};
 use crate::base::money::{Money, Rate};
@@ -54,23 +55,25 @@ pub(in crate::billing) fn tax_by_service<'s>(
     taxes: &[&Clause],
     charges: impl Iterator<Item = (Subject<'s>, Money)>,
     rounding: &RoundingRule,
-) -> Option<Vec<(String, Line)>> {
+) -> Option<Vec<(SmolStr, Line)>> {
     // Add up what is taxed, by rate, service and all the tax that is in it.
-    let mut bases: BTreeMap<(usize, &str, Option<Rate>), Money> = BTreeMap::new();
+    let mut bases = SmallVec::<[((usize, &str, Option<Rate>), Money); 8]>::new();
     for (subject, amount) in charges {
         if let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) {
-            let within = tax.is_included.then(|| included(taxes, &subject));
-            let base = bases.entry((rate, &subject.dimensions.service, within)).or_default();
-            *base = base.checked_add(amount)?;
+            let key = (rate, &*subject.dimensions.service, tax.is_included.then(|| included(taxes, &subject)));
+            match bases.binary_search_by(|(own, _)| own.cmp(&key)) {
+                Ok(at) => bases[at].1 = bases[at].1.checked_add(amount)?,
+                Err(at) => bases.insert(at, (key, amount)),
+            }
         }
     }
 
     // Each sum is rounded once.
-    let mut lines = Vec::new();
+    let mut lines = Vec::with_capacity(bases.len());
     for ((rate, service, within), base) in bases {
         let (rate, text) = (Some(tax.rates[rate].share), Some(tax.rates[rate].text.clone()));
         let line = derived(clause, DerivedLine { base, rate, text, ..DerivedLine::default() });
-        lines.extend(tax_lines(line, within, rounding)?.into_iter().map(|line| (service.to_owned(), line)));
+        tax_lines(line, within, rounding, |line| lines.push((service.into(), line)))?;
     }
     Some(lines)
 }

@@ -79,7 +79,7 @@ fn taxes_of_prepayments(
         let Mechanism::Tax(tax) = &clause.mechanism else { continue };
         let charges = lines.iter().filter_map(charge);
         for (service, line) in tax_by_service((clause, tax), &taxes, charges, &input.catalogue.rounding)? {
-            let series = SeriesKey::new(body.payer.clone(), &service, clause.id.as_str(), "", "", Vec::new());
+            let series = SeriesKey::new(body.payer.clone(), service, clause.id.as_str(), "", "", Vec::new());
             all.push((item_of(Charge { series, clause: clause.id.clone(), stage: Stage::Tax }), line));
         }
     }

@@ -4,7 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{AccountId, MeterId, SkuId};
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
+use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
 use crate::billing::body::bill::{
@@ -18,15 +21,108 @@ use crate::pricing::order::Stage;
 use crate::usage::series::SeriesKey;
 
 /// What makes lines of several bills the same charge.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Charge {
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Charge<'a> {
     stage: Stage,
-    item: Option<(SeriesKey, SkuId)>,
-    /// With a base of zero: that is one of the things that differ.
-    source: Source,
+    /// The item's position among those of all the bills.
+    item: Option<usize>,
+    source: ChargeSource<'a>,
     rate: Option<Rate>,
     /// Of a private rate or a waiver: the slice that it changes.
-    slice: Option<Tier>,
+    slice: Option<&'a Tier>,
+}
+
+/// A source without its base, which is one of the things that differ.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum ChargeSource<'a> {
+    Whole(&'a Source),
+    Clause(&'a ClauseId, &'a str, Option<&'a Tier>, bool),
+}
+
+/// One charge over all bills.
+struct ChargeSum<'a> {
+    /// The first line that has it.
+    line: &'a Line,
+    item: Option<usize>,
+    /// The position of the charge whose slice it changes.
+    slice: Option<usize>,
+    numbers: Numbers,
+}
+
+/// The items and charges of a bill less those of earlier bills, in order of first use. The maps are only looked up.
+#[derive(Default)]
+struct Sums<'a> {
+    items: Vec<Item>,
+    item_positions: HashMap<(&'a SeriesKey, &'a SkuId), usize, FixedState>,
+    charges: Vec<ChargeSum<'a>>,
+    charge_positions: HashMap<Charge<'a>, usize, FixedState>,
+}
+
+impl<'a> Sums<'a> {
+    /// Adds or subtracts a bill. `None` on overflow.
+    fn apply(&mut self, body: &'a BillBody, add: bool) -> Option<()> {
+        let mut items = Vec::with_capacity(body.items.len());
+        self.item_positions.reserve(body.items.len().saturating_sub(self.items.len()));
+        for item in &body.items {
+            let at = *self.item_positions.entry((&item.series, &item.sku)).or_insert(self.items.len());
+            if at == self.items.len() {
+                let counted = CounterValue { value: 0, records: 0, ..item.counted };
+                self.items.push(Item { counted, quantity: Quantity::ZERO, ..item.clone() });
+            }
+            apply_item(&mut self.items[at], item, add)?;
+            items.push(at);
+        }
+
+        let mut charges = Vec::with_capacity(body.lines.len());
+        self.charge_positions.reserve(body.lines.len().saturating_sub(self.charges.len()));
+        for line in &body.lines {
+            let item = line.item.map(|item| items[item as usize]);
+            let at = *self.charge_positions.entry(charge(body, line, item)).or_insert(self.charges.len());
+            if at == self.charges.len() {
+                self.charges.push(ChargeSum { line, item, slice: None, numbers: Numbers::default() });
+            }
+            apply(&mut self.charges[at].numbers, line, add)?;
+            charges.push(at);
+        }
+        for (slice, at) in body.lines.iter().zip(&charges).filter_map(|(line, at)| Some((line.slice?, *at))) {
+            self.charges[at].slice.get_or_insert(charges[slice as usize - 1]);
+        }
+        Some(())
+    }
+
+    /// The charges that changed as lines, with their items. Lines, items and slices get new numbers.
+    fn into_lines(self, stages: &[Stage]) -> (Vec<Item>, Vec<Line>) {
+        // Stable: within a stage the new bill's order, then what only earlier bills had.
+        let has_changed = |at: &usize| {
+            let sum = &self.charges[*at].numbers;
+            !sum.amount.is_zero() || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
+        };
+        let mut order: Vec<usize> = (0..self.charges.len()).filter(has_changed).collect();
+        let place = |stage: Stage| stages.iter().position(|own| *own == stage).unwrap_or(usize::MAX);
+        order.sort_by_key(|at| place(self.charges[*at].line.stage));
+
+        let mut used: Vec<usize> = order.iter().filter_map(|at| self.charges[*at].item).collect();
+        used.sort_by_key(|at| {
+            let Item { series, sku, .. } = &self.items[*at];
+            (&series.account, sku, &series.dimensions)
+        });
+        used.dedup();
+        let (mut indexes, mut ids) = (vec![0; self.items.len()], vec![None; self.charges.len()]);
+        used.iter().zip(0..).for_each(|(at, index)| indexes[*at] = index);
+        order.iter().zip(1..).for_each(|(at, id)| ids[*at] = Some(id));
+
+        let line = |(at, id): (&usize, u32)| {
+            let ChargeSum { line, item, slice, numbers } = &self.charges[*at];
+            let mut source = line.source.clone();
+            if let Source::Clause { base, .. } = &mut source {
+                *base = numbers.base;
+            }
+            let (item, slice) = (item.map(|at| indexes[at]), slice.and_then(|at| ids[at]).filter(|slice| *slice < id));
+            let (stage, quantity, rate, amount) = (line.stage, numbers.quantity, line.rate, numbers.amount);
+            Line { id, stage, item, source, quantity, rate, amount, pool: None, slice }
+        };
+        (used.iter().map(|at| self.items[*at].clone()).collect(), order.iter().zip(1..).map(line).collect())
+    }
 }
 
 /// A charge's numbers, those of earlier bills taken off.
@@ -42,6 +138,9 @@ type BillsByPayer<'a> = BTreeMap<&'a AccountId, Vec<&'a BillBody>>;
 /// The bills of a cycle that has bills already, by payer: what the fold over everything known adds to them. A payer
 /// whose bills do not change has one without lines. `earlier`: the cycle's bills so far, its refunds too.
 pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+    if earlier.is_empty() && bodies.is_sorted_by(|one, next| one.payer < next.payer) {
+        return Ok(bodies);
+    }
     let (mut bills, mut refunds) = (BillsByPayer::new(), BillsByPayer::new());
     for own in earlier {
         let of_payer = if own.refund.is_some() { &mut refunds } else { &mut bills };
@@ -70,6 +169,12 @@ pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody
         Ok(further)
     };
     now.into_values().map(add).collect()
+}
+
+/// Whether a body is issued: a difference that changes nothing is not. What is noted for later bills is never lost, also
+/// where nothing is charged.
+pub(crate) fn is_issued(body: &BillBody) -> bool {
+    body.difference.is_none() || !body.lines.is_empty() || !body.balances.is_empty()
 }
 
 /// What a payer has to pay so that all bills and refunds of the cycle come to what it costs without what was refunded,
@@ -139,84 +244,17 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
     let overflow = || FoldError::Overflow { what: format!("the difference for payer {}", now.payer) };
 
     // Subtract the earlier bills from the new one, charge by charge and item by item.
-    let mut order: Vec<Charge> = Vec::new();
-    let mut numbers: BTreeMap<Charge, Numbers> = BTreeMap::new();
-    let mut slices: BTreeMap<Charge, Charge> = BTreeMap::new();
-    let mut items: BTreeMap<(SeriesKey, SkuId), Item> = BTreeMap::new();
-    let (mut total, mut payable) = (now.total, now.payable);
-    for (index, body) in std::iter::once(now).chain(earlier.iter().copied()).enumerate() {
-        let add = index == 0;
-        let charges: Vec<Charge> = body.lines.iter().map(|line| charge(body, line)).collect();
-        for (line, charge) in body.lines.iter().zip(&charges) {
-            let sum = numbers.entry(charge.clone()).or_insert_with(|| {
-                order.push(charge.clone());
-                Numbers::default()
-            });
-            apply(sum, line, add).ok_or_else(overflow)?;
-            if let Some(slice) = line.slice {
-                slices.entry(charge.clone()).or_insert_with(|| charges[slice as usize - 1].clone());
-            }
-        }
-        for item in &body.items {
-            let key = (item.series.clone(), item.sku.clone());
-            let zero = Item {
-                counted: CounterValue { value: 0, records: 0, ..item.counted },
-                quantity: Quantity::ZERO,
-                ..item.clone()
-            };
-            let sum = items.entry(key).or_insert(zero);
-            apply_item(sum, item, add).ok_or_else(overflow)?;
-        }
-        if !add {
-            total = total.checked_sub(body.total).ok_or_else(overflow)?;
-            payable = payable.checked_sub(body.charged()).ok_or_else(overflow)?;
-            if body.exchange != now.exchange || body.currency != now.currency {
-                return Err(FoldError::OtherCurrency { payer: now.payer.clone() });
-            }
+    let (mut sums, mut total, mut payable) = (Sums::default(), now.total, now.payable);
+    sums.apply(now, true).ok_or_else(overflow)?;
+    for body in earlier {
+        sums.apply(body, false).ok_or_else(overflow)?;
+        total = total.checked_sub(body.total).ok_or_else(overflow)?;
+        payable = payable.checked_sub(body.charged()).ok_or_else(overflow)?;
+        if body.exchange != now.exchange || body.currency != now.currency {
+            return Err(FoldError::OtherCurrency { payer: now.payer.clone() });
         }
     }
-
-    // Stable: within a stage the new bill's order, then what only earlier bills had.
-    order.sort_by_key(|charge| now.stages.iter().position(|stage| *stage == charge.stage).unwrap_or(usize::MAX));
-    order.retain(|charge| {
-        let sum = &numbers[charge];
-        !sum.amount.is_zero() || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
-    });
-
-    // The remaining charges become lines, with new numbers for lines, items and slices.
-    let used: Vec<&(SeriesKey, SkuId)> = {
-        let mut used: Vec<_> = order.iter().filter_map(|charge| charge.item.as_ref()).collect();
-        used.sort_by(|a, b| (&a.0.account, &a.1, &a.0.dimensions).cmp(&(&b.0.account, &b.1, &b.0.dimensions)));
-        used.dedup();
-        used
-    };
-    let indexes: BTreeMap<&(SeriesKey, SkuId), u32> =
-        used.iter().enumerate().map(|(at, key)| (*key, at as u32)).collect();
-    let ids: BTreeMap<&Charge, u32> = order.iter().enumerate().map(|(at, charge)| (charge, at as u32 + 1)).collect();
-    let lines = order.iter().enumerate().map(|(at, charge)| {
-        let (id, sum) = (at as u32 + 1, &numbers[charge]);
-        let slice = slices.get(charge).and_then(|slice| ids.get(slice).copied());
-        Line {
-            id,
-            stage: charge.stage,
-            item: charge.item.as_ref().map(|item| indexes[item]),
-            source: match &charge.source {
-                Source::Clause { clause, text, tier, drawn, .. } => Source::Clause {
-                    clause: clause.clone(),
-                    text: text.clone(),
-                    base: sum.base,
-                    tier: *tier,
-                    drawn: *drawn,
-                },
-                other => other.clone(),
-            },
-            quantity: sum.quantity,
-            rate: charge.rate,
-            amount: sum.amount,
-            pool: None,
-            slice: slice.filter(|slice| *slice < id),
-        }
-    });
+    let (items, lines) = sums.into_lines(&now.stages);
 
     // A balance moves only by what the earlier bills have not posted.
     let mut balances: BTreeMap<_, _> = now.balances.iter().map(|own| (&own.key, own.clone())).collect();
@@ -232,14 +270,22 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
             interim,
             earlier: earlier.iter().map(|body| body_hash(&encode(body))).collect(),
         }),
-        items: used.iter().map(|key| items[*key].clone()).collect(),
+        items,
         pools: Vec::new(),
-        lines: lines.collect(),
+        lines,
         unpriced,
         balances,
         total,
         payable,
-        ..now.clone()
+        root: now.root.clone(),
+        payer: now.payer.clone(),
+        pro_forma: now.pro_forma.clone(),
+        exchange: now.exchange.clone(),
+        catalogue: now.catalogue.clone(),
+        contract: now.contract.clone(),
+        stages: now.stages.clone(),
+        refund: now.refund.clone(),
+        ..*now
     };
 
     let whole = checked_sum(body.lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
@@ -270,18 +316,15 @@ fn unpriced(now: &BillBody, earlier: &[&BillBody]) -> Option<Vec<UnpricedUsage>>
     Some(sums.into_values().filter(|own| own.counted.value != 0 || own.counted.records != 0).collect())
 }
 
-fn charge(body: &BillBody, line: &Line) -> Charge {
+fn charge<'a>(body: &'a BillBody, line: &'a Line, item: Option<usize>) -> Charge<'a> {
     let source = match &line.source {
-        Source::Clause { clause, text, tier, drawn, .. } => {
-            Source::Clause { clause: clause.clone(), text: text.clone(), base: Money::ZERO, tier: *tier, drawn: *drawn }
-        }
-        other => other.clone(),
+        Source::Clause { clause, text, tier, drawn, .. } => ChargeSource::Clause(clause, text, tier.as_ref(), *drawn),
+        other => ChargeSource::Whole(other),
     };
     let slice = match line.slice.and_then(|slice| body.line(slice)).map(|line| &line.source) {
-        Some(Source::Price { tier, .. }) => Some(*tier),
+        Some(Source::Price { tier, .. }) => Some(tier),
         _ => None,
     };
-    let item = body.item(line).map(|item| (item.series.clone(), item.sku.clone()));
     Charge { stage: line.stage, item, source, rate: line.rate, slice }
 }
 

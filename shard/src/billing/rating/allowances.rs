@@ -38,7 +38,7 @@ impl UsageStage<'_> {
         members.sort_by_key(|index| used[*index].time.from);
         for some in members.chunk_by(|one, other| used[*one].time.from == used[*other].time.from) {
             let (first, source) = (self.charges.len(), Source::FreePool { pool: grant.name.clone() });
-            self.give_free(self.grants_left[at], Attribution::Prorata, source, None, &some.to_vec(), None)?;
+            self.give_free(self.grants_left[at], Attribution::Prorata, source, None, &Members::from_slice(some), None)?;
             for charge in &self.charges[first..] {
                 let taken = charge.quantity.unwrap_or_default();
                 self.grants_left[at] = Quantity(self.grants_left[at].0 - taken);

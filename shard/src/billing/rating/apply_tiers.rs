@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use ethnum::I256;
+use smallvec::SmallVec;
 
-use super::attribute::{in_steps, prorata};
+use super::attribute::{in_steps, prorata, prorata_parts};
 use super::measure::{MeasuredSeries, Window};
-use super::usage_stage::{ChargePart, ChargeReason, Members, UsageStage, sum};
+use super::usage_stage::{ChargePart, ChargeReason, Members, PoolKeys, UsageStage, sum};
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::wide::power_of_ten;
@@ -25,12 +26,12 @@ impl<'a> UsageStage<'a> {
     pub(in crate::billing) fn apply_tiers(
         &mut self,
         index: PriceIndex,
-        keys: Vec<&'a str>,
+        keys: &[&str],
         members: &Members,
     ) -> Result<(), FoldError> {
         let price = self.catalogue.price(index);
         let reached = self.reached(index, members)?;
-        let pool = self.shared(&price.id, &price.split_by, keys.clone(), members)?;
+        let pool = self.shared(&price.id, &price.split_by, keys, members)?;
         let first = self.charges.len();
         let windows = self.windows(price, members);
         let year = self.year_pool(price, members);
@@ -74,7 +75,7 @@ impl<'a> UsageStage<'a> {
         &mut self,
         first: usize,
         price: &Price,
-        keys: Vec<&str>,
+        keys: &[&str],
         members: &Members,
     ) -> Result<(), FoldError> {
         let is_own = |charge: &ChargePart| charge.item == members[0];
@@ -120,13 +121,20 @@ impl<'a> UsageStage<'a> {
         let first = self.charges.len();
         let weights = self.amounts(members, window);
         let total = sum(&weights).ok_or_else(overflow)?;
-        let slices = match reached.filter(|_| total != 0) {
-            Some(tier) => ladder.charge_at(Quantity(total), tier),
-            None if price.prorates && total != 0 => self.time_weighted_slices(price, members),
-            None => ladder.charge(Quantity(total)),
+        let mut slices = SmallVec::<[Slice; 4]>::new();
+        let charged = match reached.filter(|_| total != 0) {
+            Some(tier) => ladder.charge_at(Quantity(total), tier).map(|all| slices.extend(all)),
+            None if price.prorates && total != 0 => {
+                self.time_weighted_slices(price, members).map(|all| slices.extend(all))
+            }
+            None => ladder.for_each_slice(Quantity(total), |slice| {
+                slices.push(slice);
+                Some(())
+            }),
         };
-        for slice in slices.ok_or_else(overflow)? {
-            self.divide((price, ladder), &slice, pool, members, &weights, window);
+        charged.ok_or_else(overflow)?;
+        for slice in &slices {
+            self.divide((price, ladder), slice, pool, members, &weights, window);
         }
         self.add_rest((price, ladder), pool, first, members, (&brought, &weights), window)
     }
@@ -260,12 +268,12 @@ impl<'a> UsageStage<'a> {
     ) {
         let (source, rate) = self.priced((price, ladder), slice, pool);
         let quantities = match price.attribution {
-            Attribution::Prorata => prorata(slice.quantity.0, weights),
+            Attribution::Prorata => prorata_parts(slice.quantity.0, weights),
             Attribution::Sequence => self.take(slice.quantity.0, members, window),
         };
         // Flat parts go like the slice's quantity; where there is none in it, by what the members brought.
         let by_slice = price.attribution == Attribution::Sequence && !slice.quantity.is_zero();
-        let amounts = prorata(slice.amount.0, if by_slice { &quantities } else { weights });
+        let amounts = prorata_parts(slice.amount.0, if by_slice { &quantities } else { weights });
         assert!(quantities.iter().sum::<i128>() == slice.quantity.0, "parts of a slice sum to its quantity");
         assert!(amounts.iter().sum::<i128>() == slice.amount.0, "parts of a slice sum to its amount");
         for ((index, quantity), amount) in members.iter().zip(quantities).zip(amounts) {
@@ -320,23 +328,27 @@ impl<'a> UsageStage<'a> {
     /// Adds up the charges of one source and item, and the slices of one tier, that several periods made.
     pub(super) fn merge(&mut self, first: usize, pool: Option<u32>, price: &PriceId) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {price}") };
-        let mut charges: BTreeMap<(usize, Source), ChargePart> = BTreeMap::new();
-        for charge in self.charges.drain(first..) {
-            let key = (charge.item, charge.source.clone());
-            match charges.get_mut(&key) {
-                None => {
-                    charges.insert(key, charge);
-                }
+        self.charges[first..].sort_by(|one, other| (one.item, &one.source).cmp(&(other.item, &other.source)));
+        let mut end = first;
+        for at in first..self.charges.len() {
+            let (merged, rest) = self.charges.split_at_mut(at);
+            let (charge, last) = (&rest[0], merged[first..end].last_mut());
+            match last.filter(|last| last.item == charge.item && last.source == charge.source) {
                 Some(sum) => {
                     sum.amount = sum.amount.checked_add(charge.amount).ok_or_else(overflow)?;
                     let (own, other) = (sum.quantity, charge.quantity.unwrap_or_default());
                     sum.quantity = own.map(|own| own.checked_add(other).ok_or_else(overflow)).transpose()?;
                 }
+                None => {
+                    self.charges.swap(end, at);
+                    end += 1;
+                }
             }
         }
-        self.charges.extend(
-            charges.into_values().filter(|charge| charge.amount != 0 || charge.quantity.unwrap_or_default() != 0),
-        );
+        self.charges.truncate(end);
+        let is_nothing = |charge: &mut ChargePart| charge.amount == 0 && charge.quantity.unwrap_or_default() == 0;
+        self.charges.extract_if(first.., is_nothing).for_each(drop);
+
         let Some(pool) = pool else { return Ok(()) };
         let slices = std::mem::take(&mut self.pools[pool as usize].slices);
         let mut tiers: BTreeMap<Tier, PoolSlice> = BTreeMap::new();
@@ -385,9 +397,9 @@ impl<'a> UsageStage<'a> {
             |key: &&SplitKey| matches!(key, SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account);
         let owner = SplitBy(price.split_by.0.iter().filter(owner).cloned().collect());
         if self.reaching.as_ref().is_none_or(|(own, _)| *own != index) {
-            let mut by_owner: BTreeMap<Vec<&'a str>, Vec<Vec<&MeasuredSeries>>> = BTreeMap::new();
+            let mut by_owner: BTreeMap<PoolKeys<'a>, Vec<Vec<&MeasuredSeries>>> = BTreeMap::new();
             for selector in self.selectors {
-                let mut keys = Vec::new();
+                let mut keys = PoolKeys::new();
                 self.owner_keys(selector.account, selector.payer, selector.group, &owner, &mut keys);
                 for (position, _) in
                     price.reached_by.iter().enumerate().filter(|(_, by)| by.meter == selector.measured.meter)
@@ -409,7 +421,7 @@ impl<'a> UsageStage<'a> {
             self.reaching = Some((index, tiers));
         }
         let used = &self.used[members[0]];
-        let mut keys = Vec::new();
+        let mut keys = PoolKeys::new();
         self.owner_keys(used.series.account.as_str(), used.payer, used.group, &owner, &mut keys);
         let tiers = self.reaching.as_ref().map(|(_, tiers)| tiers);
         Ok(Some(tiers.and_then(|tiers| tiers.get(&keys)).copied().unwrap_or(0)))

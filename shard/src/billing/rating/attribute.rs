@@ -4,61 +4,78 @@
 
 use std::cmp::Reverse;
 
+use smallvec::SmallVec;
+
 use crate::base::wide::{product, split};
+
+/// One number for each series of a pool. Most pools have few series, and then these need no allocation.
+pub type Parts = SmallVec<[i128; 4]>;
 
 /// Divides `total` by `weights`; the order of the weights breaks ties. Weights that sum to nothing count alike.
 pub fn prorata(total: i128, weights: &[i128]) -> Vec<i128> {
-    let mut prorata = Prorata::default();
-    prorata.divide(total, weights);
-    prorata.parts
+    prorata_parts(total, weights).into_vec()
 }
 
-/// [`prorata`] for one total after the other, in the same memory.
+/// The same as [`prorata`].
+pub fn prorata_parts(total: i128, weights: &[i128]) -> Parts {
+    if weights.len() <= 1 || total == 0 {
+        return Parts::from_elem(total, weights.len());
+    }
+    divide_narrow(total, weights).unwrap_or_else(|| {
+        let parts = split(total, weights).or_else(|| split(total, &vec![1; weights.len()]));
+        parts.expect("weights of one sum to something").into()
+    })
+}
+
+/// [`prorata`] for one total after the other.
 #[derive(Default)]
 pub struct Prorata {
     /// Of the latest total.
     pub parts: Vec<i128>,
-    rests: Vec<(Reverse<i128>, usize)>,
 }
 
 impl Prorata {
     pub fn divide(&mut self, total: i128, weights: &[i128]) {
         self.parts.clear();
-        if weights.len() <= 1 || total == 0 {
-            self.parts.resize(weights.len(), total);
-        } else if self.divide_narrow(total, weights).is_none() {
-            let parts = split(total, weights).or_else(|| split(total, &vec![1; weights.len()]));
-            self.parts = parts.expect("weights of one sum to something");
-        }
+        self.parts.extend_from_slice(&prorata_parts(total, weights));
+    }
+}
+
+/// The same as [`split`] where nothing is below zero and every product fits 128 bits, as in nearly all bills. It is
+/// several times faster.
+fn divide_narrow(total: i128, weights: &[i128]) -> Option<Parts> {
+    let sum = weights.iter().try_fold(0i128, |sum, weight| sum.checked_add(*weight).filter(|_| *weight >= 0))?;
+    if total < 0 || sum == 0 {
+        return None;
+    }
+    if total == sum {
+        return Some(Parts::from_slice(weights));
     }
 
-    /// The same as [`split`] where nothing is below zero and every product fits 128 bits, as in nearly all bills:
-    /// families of a million accounts are divided several times faster.
-    fn divide_narrow(&mut self, total: i128, weights: &[i128]) -> Option<()> {
-        let sum = weights.iter().try_fold(0i128, |sum, weight| sum.checked_add(*weight).filter(|_| *weight >= 0))?;
-        if total < 0 || sum == 0 {
-            return None;
+    // Divisions are slow, so the last part is found without one: the remainders add up to a multiple of the sum.
+    let mut parts = Parts::with_capacity(weights.len());
+    let mut rests = SmallVec::<[(Reverse<i128>, usize); 4]>::with_capacity(weights.len());
+    let (mut left, mut steps, mut missing) = (total, 0, 0);
+    for (index, weight) in weights[..weights.len() - 1].iter().enumerate() {
+        let product = product(total, *weight)?;
+        let part = (product as u128 / sum as u128) as i128;
+        let rest = product - part * sum;
+        (left, missing) = (left - part, missing - rest);
+        if missing < 0 {
+            (steps, missing) = (steps + 1, missing + sum);
         }
-        let (Prorata { parts, rests }, mut left) = (self, total);
-        rests.clear();
-        rests.reserve(weights.len());
-        parts.reserve(weights.len());
-        for (index, weight) in weights.iter().enumerate() {
-            let product = product(total, *weight)?;
-            let part = (product as u128 / sum as u128) as i128;
-            left -= part;
-            parts.push(part);
-            rests.push((Reverse(product - part * sum), index));
-        }
-
-        // Fewer steps are left than there are parts: the largest remainders get one each, ties to the earlier weight.
-        let count = usize::try_from(left).ok().filter(|count| *count < rests.len())?;
-        if count > 0 {
-            rests.select_nth_unstable(count);
-        }
-        rests[..count].iter().for_each(|(_, index)| parts[*index] += 1);
-        Some(())
+        parts.push(part);
+        rests.push((Reverse(rest), index));
     }
+    rests.push((Reverse(missing), parts.len()));
+    parts.push(left - steps as i128);
+
+    // Fewer steps are left than there are parts: the largest remainders get one each, ties to the earlier weight.
+    if steps > 0 {
+        rests.select_nth_unstable(steps - 1);
+    }
+    rests[..steps].iter().for_each(|(_, index)| parts[*index] += 1);
+    Some(parts)
 }
 
 /// Divides a total that is a whole number of `step`s in whole steps.
@@ -172,8 +189,9 @@ mod tests {
         #[test]
         fn the_quick_way_divides_like_the_wide_one(total in 0i128..1_000_000, weights in prop::collection::vec(0i128..50, 2..30)) {
             if weights.iter().any(|weight| *weight > 0) {
-                let mut quick = Prorata::default();
-                prop_assert_eq!(quick.divide_narrow(total, &weights).map(|()| quick.parts), split(total, &weights));
+                for total in [total, total % 100, weights.iter().sum()] {
+                    prop_assert_eq!(divide_narrow(total, &weights).map(Parts::into_vec), split(total, &weights));
+                }
             }
         }
 

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use ethnum::I256;
+use smallvec::{SmallVec, smallvec};
 
-use super::attribute::prorata;
+use super::attribute::{Parts, prorata, prorata_parts};
 use super::measure::{Window, within};
 use super::usage_stage::{ChargeReason, Members, UsageStage};
 use crate::base::money::{Money, Quantity, SCALE};
-use crate::base::wide::{Rounding, divide, power_of_ten};
+use crate::base::wide::{Rounding, divide, power_of_ten, product};
 use crate::billing::body::bill::UnpricedReason;
 use crate::billing::input::FoldError;
 use crate::pricing::catalogue::{Convert, Price};
@@ -23,9 +24,9 @@ type CountedLots = BTreeMap<usize, Vec<(u32, i128)>>;
 impl UsageStage<'_> {
     /// The times at which a price's pools begin anew, with the members that are there then: the whole cycle with all,
     /// or each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
-    pub(super) fn windows(&self, price: &Price, members: &Members) -> Vec<(Option<Window>, Members)> {
+    pub(super) fn windows(&self, price: &Price, members: &Members) -> SmallVec<[(Option<Window>, Members); 1]> {
         let hours = match price.period {
-            PoolPeriod::Cycle | PoolPeriod::ContractYear => return vec![(None, members.clone())],
+            PoolPeriod::Cycle | PoolPeriod::ContractYear => return smallvec![(None, Members::from_slice(members))],
             PoolPeriod::Day => 24,
             PoolPeriod::Hour => 1,
         };
@@ -42,7 +43,7 @@ impl UsageStage<'_> {
         let subscribed: Members =
             members.iter().copied().filter(|index| self.used[*index].reason == ChargeReason::Subscribed).collect();
         let with_subscribed = |mut here: Members| {
-            here.extend(&subscribed);
+            here.extend_from_slice(&subscribed);
             here.sort_unstable();
             here.dedup();
             here
@@ -65,9 +66,12 @@ impl UsageStage<'_> {
             let meter = self.used[*index].measured.meter;
             self.catalogue.meter(meter).aggregation == Aggregation::Unique
         };
+        if !members.iter().any(is_unique) {
+            return;
+        }
         let counting: Vec<usize> = members.iter().copied().filter(is_unique).collect();
         let series: Vec<_> = counting.iter().map(|index| &self.used[*index].measured).collect();
-        if series.is_empty() || self.measure.union(&series).len() <= UNIQUE_MAX {
+        if self.measure.union(&series).len() <= UNIQUE_MAX {
             return;
         }
         members.retain(|index| !counting.contains(index));
@@ -117,7 +121,7 @@ impl UsageStage<'_> {
         members: &Members,
         window: Option<&Window>,
         counted: &CountedLots,
-    ) -> Result<Vec<i128>, FoldError> {
+    ) -> Result<Parts, FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the quantity under price {}", price.id) };
         let value_of = |index: usize| {
             let measured = &self.used[index].measured;
@@ -130,42 +134,37 @@ impl UsageStage<'_> {
             }
         };
 
-        // Group the members that can be added up before they are converted.
+        // Plain sums only change scale. Other members are grouped with those that they can be added to.
+        let mut units = Parts::from_elem(0, members.len());
         let mut kinds: BTreeMap<(Convert, u32, Aggregation, Option<Bucket>), Vec<usize>> = BTreeMap::new();
         for (position, index) in members.iter().enumerate() {
             let used = &self.used[*index];
-            let meter = self.catalogue.meter(used.measured.meter);
+            let (meter, convert) = (self.catalogue.meter(used.measured.meter), self.catalogue.sku(used.sku).convert);
             // Sums and counts are added up alike, so they are divided together.
             let aggregation = match meter.aggregation {
                 Aggregation::Count => Aggregation::Sum,
                 other => other,
             };
+            if aggregation == Aggregation::Sum && convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
+                units[position] = product(value_of(*index), power_of_ten(SCALE - meter.scale)).ok_or_else(overflow)?;
+                continue;
+            }
             let by_bucket = matches!(aggregation, Aggregation::Maximum | Aggregation::Percentile95);
             let bucket = Some(meter.bucket).filter(|_| by_bucket);
-            let kind = (self.catalogue.sku(used.sku).convert, meter.scale, aggregation, bucket);
-            kinds.entry(kind).or_default().push(position);
+            kinds.entry((convert, meter.scale, aggregation, bucket)).or_default().push(position);
         }
 
-        // Plain sums only change scale. Any other group is converted as a whole and then shared out.
-        let mut units = vec![0; members.len()];
+        // Each group is converted as a whole and then shared out.
         for ((convert, scale, aggregation, _), indexes) in &kinds {
             let series: Vec<_> = indexes.iter().map(|position| &self.used[members[*position]].measured).collect();
             let alone: Vec<i128> = indexes.iter().map(|position| value_of(members[*position])).collect();
-            let parts =
-                if *aggregation == Aggregation::Sum && convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
-                    let step = power_of_ten(SCALE - scale);
-                    let parts: Option<Vec<i128>> = alone.iter().map(|value| value.checked_mul(step)).collect();
-                    parts.ok_or_else(overflow)?
-                } else {
-                    let sum = self.measure.together(&series, &alone, window);
-                    let hours = if convert.by_hours_of_cycle { self.hours } else { 1 };
-                    let scaled = sum.checked_mul(I256::from(power_of_ten(2 * SCALE - scale))).ok_or_else(overflow)?;
-                    let length = I256::from(self.measure.length(*aggregation));
-                    let divisor = I256::from(convert.divide.0) * I256::from(hours) * length;
-                    let total = divide(scaled, divisor, Rounding::HalfUp);
-                    self.shares(i128::try_from(total).map_err(|_| overflow())?, &series, alone)
-                };
-            for (position, part) in indexes.iter().zip(parts) {
+            let sum = self.measure.together(&series, &alone, window);
+            let hours = if convert.by_hours_of_cycle { self.hours } else { 1 };
+            let scaled = sum.checked_mul(I256::from(power_of_ten(2 * SCALE - scale))).ok_or_else(overflow)?;
+            let length = I256::from(self.measure.length(*aggregation));
+            let divisor = I256::from(convert.divide.0) * I256::from(hours) * length;
+            let total = i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).map_err(|_| overflow())?;
+            for (position, part) in indexes.iter().zip(self.shares(total, &series, alone)) {
                 units[*position] = part;
             }
         }
@@ -175,7 +174,7 @@ impl UsageStage<'_> {
             let total = units.iter().try_fold(0i128, |sum, part| sum.checked_add(*part)).ok_or_else(overflow)?;
             if total != 0 {
                 let rounded = Money(total).round(decimals, mode).ok_or_else(overflow)?;
-                units = prorata(rounded.0, &units);
+                units = prorata_parts(rounded.0, &units);
             }
         }
         Ok(units)

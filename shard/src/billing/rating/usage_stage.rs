@@ -8,8 +8,9 @@ use std::hash::{BuildHasher as _, Hash};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use smallvec::SmallVec;
 
-use super::attribute::{prorata, take_in_sequence};
+use super::attribute::{Parts, prorata, prorata_parts, take_in_sequence};
 use super::measure::{Measure, MeasuredSeries, Window, within};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
@@ -26,7 +27,10 @@ use crate::pricing::active::{Span, prorated};
 use crate::pricing::catalogue::{Catalogue, Price, PriceIndex, SkuIndex};
 use crate::pricing::document_pool::{Attribution, PoolPeriod};
 use crate::pricing::pool::{SplitBy, SplitKey};
-use crate::usage::series::SeriesKey;
+use crate::usage::series::{SeriesKey, is_same_text};
+
+/// With fewer pools than this, searching all of them is faster than hashing.
+const POOLS_SEARCHED_MAX: usize = 12;
 
 /// One priced series of the cycle.
 #[derive(Clone, Debug)]
@@ -132,6 +136,9 @@ pub struct UsageCharges<'a> {
 impl UsageCharges<'_> {
     /// Adds what is due beside usage.
     pub fn add(&mut self, charges: Vec<ChargePart>) {
+        if charges.is_empty() {
+            return;
+        }
         self.charges.extend(charges);
         // Stable: within a series charges stay in the order in which they were made.
         self.charges.sort_by_key(|charge| charge.item);
@@ -188,7 +195,7 @@ pub fn charge<'a>(
         quantities: Vec::new(),
         bought: BTreeMap::new(),
         dropped: BTreeMap::new(),
-        charges: Vec::with_capacity(used.len()),
+        charges: Vec::with_capacity(used.len() + used.len().min(32) + 2),
         pools: Vec::new(),
         draws: Vec::new(),
         taken_back: Vec::new(),
@@ -197,15 +204,20 @@ pub fn charge<'a>(
     stage.run()?;
     let UsageStage { mut charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
     // Stable: within a series charges stay in the order in which they were made. By their keys, for they are large.
-    charges.sort_by_cached_key(|charge| charge.item);
+    if !charges.is_sorted_by_key(|charge| charge.item) {
+        charges.sort_by_cached_key(|charge| charge.item);
+    }
     Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new(), grants_left })
 }
 
 /// What chooses the tiers of one price: by the owner's keys, the tier that each owner reaches.
-pub(super) type ReachedTiers<'a> = BTreeMap<Vec<&'a str>, usize>;
+pub(super) type ReachedTiers<'a> = BTreeMap<PoolKeys<'a>, usize>;
 
 /// Series that share a ladder or a free pool, by their index, ascending.
-pub(in crate::billing) type Members = Vec<usize>;
+pub(in crate::billing) type Members = SmallVec<[usize; 4]>;
+
+/// The values that tell the pools of one price apart.
+pub(in crate::billing) type PoolKeys<'a> = SmallVec<[&'a str; 2]>;
 
 pub(in crate::billing) struct UsageStage<'a> {
     pub(in crate::billing) catalogue: &'a Catalogue,
@@ -251,7 +263,7 @@ impl<'a> UsageStage<'a> {
         self.free_pools()?;
         self.allowances()?;
         for ((price, _), keys, members) in ladders {
-            self.apply_tiers(price, keys, &members)?;
+            self.apply_tiers(price, &keys, &members)?;
         }
         Ok(())
     }
@@ -261,32 +273,40 @@ impl<'a> UsageStage<'a> {
         &self,
         of: impl Fn(&PricedSeries<'a>) -> Ids,
         split_by: impl Fn(I) -> &'a SplitBy,
-    ) -> Vec<(I, Vec<&'a str>, Members)> {
-        let mut groups: Vec<(I, Vec<&'a str>, Members)> = Vec::new();
+    ) -> Vec<(I, PoolKeys<'a>, Members)> {
+        let mut groups: Vec<(I, PoolKeys<'a>, Members)> = Vec::new();
         // Looked up, never iterated: the groups are sorted at the end.
         let (mut positions, hasher) = (HashTable::<usize>::new(), FixedState::default());
-        let mut keys = Vec::new();
+        let mut keys = PoolKeys::new();
         for (index, used) in self.used.iter().enumerate().filter(|(_, used)| used.reason.is_in_pools()) {
             for id in of(used) {
                 keys.clear();
                 self.keys(used, split_by(id), &mut keys);
-                let key_of = |position: &usize| (groups[*position].0, &groups[*position].1);
-                let (is_it, hash_of) =
-                    (|own: &usize| key_of(own) == (id, &keys), |own: &usize| hasher.hash_one(key_of(own)));
-                let position =
-                    *positions.entry(hasher.hash_one((id, &keys)), is_it, hash_of).or_insert(groups.len()).get();
-                match groups.get_mut(position) {
-                    Some((_, _, members)) => members.push(index),
-                    None => groups.push((id, keys.clone(), vec![index])),
+                let is_it = |at: &usize| {
+                    let (own_id, own, _) = &groups[*at];
+                    *own_id == id && own.iter().zip(&keys).all(|(own, key)| is_same_text(own, key))
+                };
+                let found = if groups.len() < POOLS_SEARCHED_MAX {
+                    (0..groups.len()).rfind(is_it)
+                } else {
+                    let hash_of = |at: &usize| hasher.hash_one((groups[*at].0, &groups[*at].1));
+                    for at in positions.len()..groups.len() {
+                        positions.insert_unique(hash_of(&at), at, hash_of);
+                    }
+                    positions.find(hasher.hash_one((id, &keys)), is_it).copied()
+                };
+                match found {
+                    Some(at) => groups[at].2.push(index),
+                    None => groups.push((id, keys.clone(), Members::from_elem(index, 1))),
                 }
             }
         }
-        groups.sort();
+        groups.sort_unstable();
         groups
     }
 
     /// The values of a pool's keys for one series. A group lies within a payer, so its payer comes along.
-    fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut Vec<&'a str>) {
+    fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut PoolKeys<'a>) {
         for key in &split_by.0 {
             match key {
                 SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account => {
@@ -310,7 +330,7 @@ impl<'a> UsageStage<'a> {
         payer: &'a AccountId,
         group: Option<&'a GroupName>,
         split_by: &SplitBy,
-        keys: &mut Vec<&'a str>,
+        keys: &mut PoolKeys<'a>,
     ) {
         for key in &split_by.0 {
             self.owner_key(account, payer, group, key, keys);
@@ -323,7 +343,7 @@ impl<'a> UsageStage<'a> {
         payer: &'a AccountId,
         group: Option<&'a GroupName>,
         key: &SplitKey,
-        keys: &mut Vec<&'a str>,
+        keys: &mut PoolKeys<'a>,
     ) {
         match key {
             SplitKey::Customer => keys.push(self.context.root.as_str()),
@@ -345,14 +365,14 @@ impl<'a> UsageStage<'a> {
             let free = catalogue.pool(id);
             members.retain(|index| !self.dropped.contains_key(index));
             let source = Source::FreePool { pool: free.id.clone() };
-            let pool = self.shared(&free.id, &free.split_by, keys, &members)?;
+            let pool = self.shared(&free.id, &free.split_by, &keys, &members)?;
             self.give_free(free.units, free.share, source, pool, &members, None)?;
         }
         Ok(())
     }
 
     /// What is left of the members, in the cycle or within some hours.
-    pub(in crate::billing) fn amounts(&self, members: &Members, window: Option<&Window>) -> Vec<i128> {
+    pub(in crate::billing) fn amounts(&self, members: &Members, window: Option<&Window>) -> Parts {
         let amount = |index: &usize| match window {
             None => self.left[*index],
             Some(_) => sum_within(self.lots.get(index), window),
@@ -361,7 +381,7 @@ impl<'a> UsageStage<'a> {
     }
 
     /// What the members used, whatever made it free, in the cycle or within some hours.
-    pub(in crate::billing) fn brought(&self, members: &Members, window: Option<&Window>) -> Vec<i128> {
+    pub(in crate::billing) fn brought(&self, members: &Members, window: Option<&Window>) -> Parts {
         let amount = |index: &usize| match window {
             None => self.quantities[*index],
             Some(_) => sum_within(self.bought.get(index), window),
@@ -371,6 +391,9 @@ impl<'a> UsageStage<'a> {
 
     /// The least and the most that a pool of these members is charged.
     pub(in crate::billing) fn limits(&self, price: &Price, members: &Members) -> (Money, Option<Money>) {
+        if price.minimum.is_zero() && price.maximum.is_none() {
+            return (Money::ZERO, None);
+        }
         let spans: Vec<Span> =
             members.iter().filter_map(|index| self.context.spans.get(index)).flatten().copied().collect();
         let period = self.measure.cycle;
@@ -401,7 +424,7 @@ impl<'a> UsageStage<'a> {
         }
         let parts = match share {
             Attribution::Prorata => {
-                let parts = prorata(free, &weights);
+                let parts = prorata_parts(free, &weights);
                 self.shrink_lots(members, &parts, window);
                 parts
             }
@@ -433,7 +456,7 @@ impl<'a> UsageStage<'a> {
 
     /// Takes `amount` of the members' lots, in the cycle or within some hours, by time, then account, usage type,
     /// operation and region. Parts are by member.
-    pub(in crate::billing) fn take(&mut self, amount: i128, members: &Members, window: Option<&Window>) -> Vec<i128> {
+    pub(in crate::billing) fn take(&mut self, amount: i128, members: &Members, window: Option<&Window>) -> Parts {
         let mut order = Vec::new();
         for (position, index) in members.iter().enumerate() {
             let series = self.used[*index].series;
@@ -445,7 +468,7 @@ impl<'a> UsageStage<'a> {
         order.sort();
         let mut sizes: Vec<i128> = order.iter().map(|(.., size)| *size).collect();
         let taken = take_in_sequence(&mut sizes, amount);
-        let mut parts = vec![0; members.len()];
+        let mut parts = Parts::from_elem(0, members.len());
         for ((_, _, position, lot, _), part) in order.into_iter().zip(taken) {
             parts[position] += part;
             let lots = self.lots.get_mut(&members[position]).expect("a member by sequence has lots");
@@ -459,7 +482,7 @@ impl<'a> UsageStage<'a> {
         &mut self,
         id: &PriceId,
         split_by: &SplitBy,
-        keys: Vec<&str>,
+        keys: &[&str],
         members: &Members,
     ) -> Result<Option<u32>, FoldError> {
         if members.len() < 2 {
@@ -473,12 +496,12 @@ impl<'a> UsageStage<'a> {
         &mut self,
         id: &PriceId,
         split_by: &SplitBy,
-        keys: Vec<&str>,
+        keys: &[&str],
         members: &Members,
     ) -> Result<u32, FoldError> {
         let quantity = Quantity(self.sum_left(members)?);
         let mut named = Vec::with_capacity(keys.len());
-        let mut values = keys.into_iter();
+        let mut values = keys.iter().copied();
         for key in &split_by.0 {
             if *key == SplitKey::Group {
                 named.push((SplitKey::Payer, values.next().unwrap_or_default().to_owned()));

@@ -14,7 +14,7 @@ use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::choose::purchases;
 use crate::billing::invoicing::cycle::{BillHash, post};
-use crate::billing::invoicing::difference::{after, further};
+use crate::billing::invoicing::difference::{after, further, is_issued};
 use crate::billing::invoicing::kind::Kind;
 use crate::billing::plans::plan_purchases::plan_purchases;
 use crate::contract::balance::BalanceKey;
@@ -127,9 +127,7 @@ impl FoldSource {
         let bought = || purchases(&input, all()?, input.local_until());
         let mut bodies =
             if self.kind == Kind::Purchase { plan_purchases(&input, earlier).unwrap_or_else(bought)? } else { all()? };
-        // What is noted for later bills is never lost, also where nothing is charged.
-        let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
-        bodies.retain(|body| body.difference.is_none() || is_new(body));
+        bodies.retain(is_issued);
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
         Ok(bodies)
     }

@@ -90,12 +90,20 @@ pub async fn stored(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<StoredCycle, Refusal> {
+    let mut correction = None;
     for id in pages(view, slot_of(root.as_str()), cycle).into_iter().rev() {
         let page = Arc::new(page(resources, id).await?);
+        if page.corrects(root) {
+            correction = Some(page);
+            continue;
+        }
         let found = loop {
-            // A plain bill is written again from its row.
-            let (page, root, catalogues) = (page.clone(), root.clone(), resources.catalogues.clone());
-            let found = workers::run(resources.workers.as_ref(), move || page.cycle_of(&root, catalogues.as_ref()));
+            // A plain bill is folded again from its row.
+            let (page, correction) = (page.clone(), correction.clone());
+            let (root, catalogues) = (root.clone(), resources.catalogues.clone());
+            let found = workers::run(resources.workers.as_ref(), move || {
+                page.corrected_cycle_of(&root, correction.as_deref(), catalogues.as_ref())
+            });
             match found.await.map_err(|lost| unavailable(lost.to_string()))? {
                 Ok(found) => break found,
                 Err(NoSource::Refused(refusal)) => return Err(refusal),

@@ -75,7 +75,7 @@ pub struct Resources {
     pub fold_turns: FoldTurns,
     /// Who may propose a long entry of a bill run now.
     pub entry_turns: EntryTurns,
-    /// The plain writers that no job uses at the moment. They live while any slot of the node waits for its bills.
+    /// The prepared terms that no job uses at the moment. They live while any slot of the node waits for its bills.
     pub plain_writers: Mutex<Weak<Mutex<Vec<PlainWriters>>>>,
     /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
     pub backfill_turns: Semaphore,

@@ -327,7 +327,10 @@ impl ActorState {
                     self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(&[slot])).view;
                     let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), bills);
-                    self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))?;
+                    if !self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))? {
+                        // A new search fetches the bodies that this replica lacks.
+                        self.parts.completeness.replaced();
+                    }
                 }
                 Command::FinishMigration { id, epoch: Some(_), .. } => self.wait_for_contents(id).await,
                 _ => (),
@@ -469,8 +472,9 @@ impl ActorState {
 
 /// Whether an entry of so many bytes may take milliseconds, in which other shards should be served.
 fn takes_long(commands: &[Command], bytes: usize) -> bool {
+    use Command::{Billed, Compact, CutPlain, StoreCycle};
     let is_of_many =
-        |own: &Command| matches!(own, Command::CutPlain { .. } | Command::Billed { .. } | Command::StoreCycle { .. });
+        |own: &Command| matches!(own, CutPlain { .. } | Billed { .. } | StoreCycle { .. } | Compact { .. });
     commands.iter().any(|command| bytes >= LONG_ENTRY_BYTES || is_of_many(command))
 }
 

@@ -1,6 +1,6 @@
-//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], what the general fold makes is on
-//! this node's disk before its hashes are told to anybody, and what a majority agrees on is compared with them here.
-//! Bills of the plain writer need no disk before: the entry that issues them makes the page that holds them.
+//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
+//! disk before their hashes are told to anybody, and what a majority agrees on is compared with them here. Most bills
+//! need no disk before: the entry that issues them makes the page that holds them.
 //!
 //! A customer may become an exception while its slot is folded, so replicas that began at different entries have
 //! folded different sets. They are compared on those that are still plain, which every replica has folded.
@@ -104,12 +104,14 @@ impl PlainFolds {
     /// Whether all of `agreed` is on this disk, and its fold was not begun since the start: then it was compared.
     pub async fn are_recorded(&self, slot: Slot, (cycle, cut): (CycleId, u64), agreed: &[PlainBill]) -> bool {
         let stored = agreed.iter().filter(|bill| bill.archive.is_some());
-        let hashes = stored.flat_map(|bill| bill.body.into_iter().chain(bill.archive));
-        let ids = || hashes.map(|hash| ContentId { cycle, slot, hash }).collect();
+        let of_close = stored.flat_map(|bill| bill.body.into_iter().chain(bill.archive)).map(|hash| (cycle, hash));
+        let corrections = agreed.iter().filter_map(|bill| Some((cycle.previous(), bill.correction()?.body?)));
+        let ids = || of_close.chain(corrections).map(|(cycle, hash)| ContentId { cycle, slot, hash }).collect();
         self.watch(slot, cut).is_none() && contents::are_here(&self.resources, ids()).await
     }
 
-    /// Waits for this replica's own fold, and compares it with what is about to be recorded.
+    /// Waits for this replica's own fold, and compares it with what is about to be recorded. Answers whether this
+    /// replica has the bodies of all corrections; it has none where it could not read their page.
     ///
     /// # Errors
     /// A bill differs, or the fold has no result: this replica must stop.
@@ -119,18 +121,25 @@ impl PlainFolds {
         slot: Slot,
         cut: (CycleId, u64),
         agreed: &[PlainBill],
-    ) -> Result<(), Doubt> {
+    ) -> Result<bool, Doubt> {
         // The machine passes over another cut, and over customers that are no longer plain.
-        let Some(data) = view.slot(slot).filter(|data| data.roots.plain_cut() == Some(cut)) else { return Ok(()) };
+        let Some(data) = view.slot(slot).filter(|data| data.roots.plain_cut() == Some(cut)) else { return Ok(true) };
         let (cycle, cut) = cut;
         let mut agreed = agreed.iter().filter(|bill| data.is_plain_cut(bill.number));
         self.begin(view, [slot]);
         let ended = || Doubt::Failed(format!("the bill computation for slot {slot} ended without a result"));
         let mut result = self.watch(slot, cut).ok_or_else(ended)?;
         let own = result.wait_for(Option::is_some).await.ok().and_then(|own| own.clone()).ok_or_else(ended)?;
-        let mut own = own.iter();
-        match agreed.find(|bill| own.find(|own| own.number == bill.number) != Some(bill)) {
-            None => Ok(()),
+        let (mut own, mut is_complete) = (own.iter(), true);
+        let mut is_same = |bill: &PlainBill| match own.find(|own| own.number == bill.number) {
+            Some(own) if own.correction().is_some() != bill.correction().is_some() => {
+                is_complete &= bill.correction().is_none();
+                own.without_correction() == bill.without_correction()
+            }
+            own => own == Some(bill),
+        };
+        match agreed.find(|bill| !is_same(bill)) {
+            None => Ok(is_complete),
             Some(bill) => {
                 let root = data.roots[bill.number].name();
                 Err(Doubt::Differs(format!(
@@ -203,13 +212,15 @@ fn fold_all(
     let (mut all, mut contents) = (Vec::new(), Vec::new());
     for &slot in slots {
         let (cycle, _) = view.slot(slot).and_then(|data| data.roots.plain_cut()).expect("a job has slots with a cut");
-        // A writer that was wrong once is not believed again.
+        // The writer of machine version 1 is not believed again if it was wrong once.
         let counts = &resources.counts;
         let double = if counts.writer_differences.get() == 0 { DoubleFold::Drawn } else { DoubleFold::All };
-        let fold = match view.fold_plain(slot, resources.catalogues.as_ref(), double, writers) {
-            Ok(fold) => fold,
-            Err(missing) => return Ok(Err(missing)),
-        };
+        let pages = |id: &ContentId| resources.bills.get(id).ok().flatten().map(Vec::from);
+        let fold =
+            match view.fold_plain_with_corrections(slot, (resources.catalogues.as_ref(), &pages), double, writers) {
+                Ok(fold) => fold,
+                Err(missing) => return Ok(Err(missing)),
+            };
         counts.double_folds.inc_by(fold.compared);
         counts.writer_differences.inc_by(fold.differences.len() as u64);
         if let Some(example) = fold.differences.first() {
@@ -220,8 +231,10 @@ fn fold_all(
                  different bills"
             );
         }
-        let id = |hash| ContentId { cycle, slot, hash };
-        contents.extend(fold.contents.into_iter().map(|(hash, bytes)| (id(hash), Bytes::from(bytes))));
+        for (cycle, made) in [(cycle, fold.contents), (cycle.previous(), fold.corrections)] {
+            contents
+                .extend(made.into_iter().map(|(hash, bytes)| (ContentId { cycle, slot, hash }, Bytes::from(bytes))));
+        }
         all.push(fold.bills.into());
     }
     if contents.is_empty() {
@@ -234,12 +247,22 @@ fn fold_all(
 
 /// One hash over the bills of the customers with these numbers, which rise; `None` where one of them has none.
 pub fn digest(bills: &[PlainBill], numbers: &[u32]) -> Option<Hash> {
-    let (mut bytes, mut bills) = (Vec::with_capacity(bills.len() * 48), bills.iter());
+    digests(bills, numbers)?.first_chunk().copied()
+}
+
+/// The same, followed by a hash over their corrections if they have any.
+pub fn digests(bills: &[PlainBill], numbers: &[u32]) -> Option<Vec<u8>> {
+    let (mut closes, mut corrections, mut bills) = (Vec::with_capacity(bills.len() * 48), Vec::new(), bills.iter());
     for number in numbers {
         let bill = bills.find(|bill| bill.number == *number)?;
-        bytes.bytes(hash_bytes(&bill.body));
-        bytes.signed(bill.payable.0);
-        bytes.bytes(hash_bytes(&bill.archive));
+        closes.bytes(hash_bytes(&bill.body));
+        closes.signed(bill.payable.0);
+        closes.bytes(hash_bytes(&bill.archive));
+        if let Some(correction) = bill.correction() {
+            corrections.number(*number);
+            corrections.bytes(hash_bytes(&correction.body));
+        }
     }
-    Some(*blake3::hash(&bytes).as_bytes())
+    let hashed = [Some(closes), Some(corrections).filter(|own| !own.is_empty())].into_iter().flatten();
+    Some(hashed.flat_map(|bytes| *blake3::hash(&bytes).as_bytes()).collect())
 }

@@ -77,6 +77,8 @@ pub struct Row {
     pub standing: CycleStage,
     /// Bills of it are on their way, or counters out of memory. Not told where plain customers are counted.
     pub is_busy: bool,
+    /// It becomes a plain customer again before the cycle is cut. Only told where plain customers are counted.
+    pub can_compact: bool,
     /// Details are boxed, for a bill run lists a hundred thousand rows without them.
     pub hierarchy: Option<Box<Hierarchy>>,
     /// The newest version of its catalogue in its shard.
@@ -259,7 +261,9 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
         true => (Some(Box::new(hierarchy(context, view, &root, shard)?)), newest_catalogue(view, &root).map(Box::new)),
         false => (None, None),
     };
-    Ok(Row { standing, is_busy: !asked.counts_plain && own.is_busy(), hierarchy, catalogue, root })
+    let of_run = own.exception().zip(asked.cycle).filter(|_| asked.counts_plain);
+    let can_compact = of_run.is_some_and(|(row, cycle)| view.can_compact(row, cycle));
+    Ok(Row { standing, is_busy: !asked.counts_plain && own.is_busy(), can_compact, hierarchy, catalogue, root })
 }
 
 /// The newest version of its catalogue that is a root's.
@@ -377,6 +381,7 @@ pub fn part_out(part: Part) -> RootsPart {
             CycleStage::Issued(bills) => bills + 3,
         },
         is_busy: row.is_busy,
+        can_compact: row.can_compact,
         hierarchy: row.hierarchy.map_or_else(bytes::Bytes::new, |own| own.encode_to_vec().into()),
         catalogue: row.catalogue.map_or_else(bytes::Bytes::new, |own| own.encode_to_vec().into()),
     };
@@ -411,6 +416,7 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
                 more => CycleStage::Issued(more - 3),
             },
             is_busy: row.is_busy,
+            can_compact: row.can_compact,
             hierarchy: hierarchy.map_err(|error| unreadable(error.to_string()))?,
             catalogue: catalogue.map_err(|error| unreadable(error.to_string()))?,
         })

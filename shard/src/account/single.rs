@@ -30,4 +30,9 @@ impl Hierarchy {
             accounts: vec![Account { id: root.clone(), periods: None, terms }],
         }
     }
+
+    /// Gives what [`Hierarchy::single`] has made to another customer.
+    pub(crate) fn rename_single(&mut self, root: &AccountId) {
+        (self.root, self.payers[0], self.accounts[0].id) = (root.clone(), root.clone(), root.clone());
+    }
 }

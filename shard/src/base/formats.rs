@@ -9,8 +9,9 @@ use std::fmt;
 /// a stored log, cycle or bill can name it. The tests replay a golden log of each.
 ///
 /// Version 2 limits a refund by the gross amounts that later bills have paid back
-/// (`billing/adjustments/refund/charges.rs`), and moves record ids to disk instead of dropping them
-/// (`machine/metering/sealing.rs`).
+/// (`billing/adjustments/refund/charges.rs`), moves record ids to disk instead of dropping them
+/// (`machine/metering/sealing.rs`), and closes plain customers on any terms with the general fold
+/// (`machine/plain/plain_fold.rs`).
 pub const MACHINE_VERSION: u32 = 2;
 
 /// The versions of one encoding that released programs have written.

@@ -1,7 +1,7 @@
 //! Numbers and names one behind the other, without tags: for rows of which there are millions. Numbers are the varints
 //! of protobuf. What the rows mean is known to whoever writes and reads them.
 
-use prost::encoding::{decode_varint, encode_varint};
+use prost::encoding::decode_varint;
 
 use super::hash::Hash;
 use super::zigzag;
@@ -66,7 +66,15 @@ fn varint(value: u64) -> Option<([u8; 8], usize)> {
 
 #[inline(never)]
 fn longest_numbers(out: &mut Vec<u8>, values: &[u64]) {
-    values.iter().for_each(|value| encode_varint(*value, out));
+    for &value in values {
+        // The lowest 56 bits make eight bytes that all say that more follow.
+        let Some((lower, _)) = varint(value & (u64::MAX >> 8)).filter(|_| value >> 56 != 0) else {
+            long_number(out, value);
+            continue;
+        };
+        out.extend_from_slice(&(u64::from_le_bytes(lower) | 0x8080_8080_8080_8080).to_le_bytes());
+        out.number(value >> 56);
+    }
 }
 
 /// Takes values off the front of what [`Pack`] wrote. Every error says that the bytes are not such.
@@ -124,6 +132,8 @@ pub fn in_one_piece<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result
 
 #[cfg(test)]
 mod tests {
+    use prost::encoding::encode_varint;
+
     use super::*;
 
     #[test]

@@ -7,18 +7,19 @@ pub(crate) mod annual;
 pub(crate) mod body;
 mod clauses;
 pub(crate) mod invoicing;
-pub(crate) mod plain;
 pub(crate) mod plans;
+pub(crate) mod prepared;
 mod rating;
+pub(crate) mod v1;
 
 pub use adjustments::{paid_terms, refund, return_stage, returned};
 pub use annual::{year_ladders, year_terms, year_to_date};
 pub use body::{bill, blend, codec, explain, overview, view};
 pub use clauses::{deficit, derived, stage, stage_amount, stage_charge, stage_commitment, stage_rate, stage_waiver};
 pub use invoicing::{billing_run, choose, cycle, difference, history, kind, unbillable};
-pub use plain::plain_bill;
 pub use plans::{grants, plan_purchases, plan_terms};
 pub use rating::{attribute, measure, usage_stage};
+pub use v1::plain_bill;
 
 pub mod draft;
 pub mod fold;

@@ -3,12 +3,12 @@
 
 use super::document::{ANY_CUSTOMER, ContractDocument};
 use super::subscription::Subscriber;
-use super::terms::Contract;
+use super::terms::{Contract, Mechanism};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 
 /// Bytes of its canonical form: it is hashed for each of its customers at every close.
 pub const STANDARD_BYTES_MAX: usize = 16 << 10;
@@ -93,6 +93,34 @@ impl StandardContract {
         Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0, payment_days })
     }
 
+    /// The standard contract that a canonical contract was filled in from, if there is one, and the day in the
+    /// customer's `first` cycle on which it begins.
+    pub(crate) fn of_filled(bytes: &[u8], customer: &AccountId, first: CycleId) -> Option<(StandardContract, u8)> {
+        let mut document =
+            ContractDocument::from_json(bytes.get(..=STANDARD_BYTES_MAX).is_none().then_some(bytes)?).ok()?;
+        let since = document.subscriptions.first().map_or(first.start(), |own| own.from);
+        let anybody = AccountId::new(ANY_CUSTOMER).ok()?;
+        document
+            .subscriptions
+            .iter_mut()
+            .for_each(|own| (own.account, own.from) = (Some(anybody.clone()), Timestamp::FIRST));
+        (document.root, document.effective) = (anybody, CycleId::FIRST);
+        let payer = |name: &str| format!(r#""payer":{}"#, serde_json::Value::from(name));
+        let text =
+            String::from_utf8(document.canonical()).ok()?.replace(&payer(customer.as_str()), &payer(ANY_CUSTOMER));
+
+        let standard = StandardContract::read(text.as_bytes()).ok()?;
+        let days =
+            Some(since).filter(|since| first.period().contains(*since)).map(|own| (own.0 - first.start().0) / DAY)?;
+        let is_same = standard.filled(customer, Timestamp(first.start().0 + days * DAY)) == bytes;
+        is_same.then_some((standard, days as u8 + 1))
+    }
+
+    /// Whether it depends on the day on which its customer begins, and not only on the month.
+    pub(crate) fn has_start_day(&self) -> bool {
+        self.blanks.iter().any(|(_, blank)| *blank == Blank::FirstDay)
+    }
+
     /// The canonical form, with its blanks.
     pub fn text(&self) -> &str {
         &self.text
@@ -152,9 +180,34 @@ impl Contract {
     /// The same standard contract as another customer has it who began on the same day, without compiling it again.
     /// `hash` is that of the other customer's canonical form.
     pub fn of_customer(&self, customer: &AccountId, hash: Hash) -> Contract {
-        let mut contract = Contract { root: customer.clone(), hash, ..self.clone() };
-        contract.subscriptions.iter_mut().for_each(|own| own.who = Subscriber::Account(customer.clone()));
+        let mut contract = self.clone();
+        contract.assign(customer, hash, &[]);
         contract
+    }
+
+    /// The same in place. The clauses at the positions `paid` get the customer as their payer.
+    pub(crate) fn assign(&mut self, customer: &AccountId, hash: Hash, paid: &[usize]) {
+        (self.root, self.hash) = (customer.clone(), hash);
+        self.subscriptions.iter_mut().for_each(|own| own.who = Subscriber::Account(customer.clone()));
+        for at in paid {
+            payer_in(&mut self.clauses[*at].mechanism).into_iter().for_each(|payer| *payer = customer.clone());
+        }
+    }
+
+    /// The positions of the clauses that name the customer as their payer.
+    pub(crate) fn clauses_paid_by_root(&mut self) -> Vec<usize> {
+        let payers = self.clauses.iter_mut().map(|clause| payer_in(&mut clause.mechanism));
+        payers.enumerate().filter(|(_, payer)| payer.as_deref() == Some(&self.root)).map(|(at, _)| at).collect()
+    }
+}
+
+fn payer_in(mechanism: &mut Mechanism) -> Option<&mut AccountId> {
+    match mechanism {
+        Mechanism::Minimum(own) | Mechanism::Maximum(own) => own.payer.as_mut(),
+        Mechanism::Commitment(own) => own.payer.as_mut(),
+        Mechanism::UsageCommitment(own) => own.true_up.as_mut()?.payer.as_mut(),
+        Mechanism::Currency(own) => own.payer.as_mut(),
+        _ => None,
     }
 }
 

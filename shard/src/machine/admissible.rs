@@ -53,6 +53,7 @@ fn is_leaders_own(command: &Command) -> bool {
         Command::Genesis { .. }
             | Command::Billed { .. }
             | Command::BilledPlain { .. }
+            | Command::Compact { .. }
             | Command::StoreCycle { .. }
             | Command::FreezeSlots { .. }
             | Command::FinishMigration { .. }
@@ -100,6 +101,7 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         | Command::Billed { slot, .. }
         | Command::CutPlain { slot, .. }
         | Command::BilledPlain { slot, .. }
+        | Command::Compact { slot, .. }
         | Command::StoreCycle { slot, .. }
         | Command::ForgetLevelRecords { slot, .. } => check_slots(SlotRange { first: slot.0, last: slot.0 }),
         Command::Books(own) => check_slots(SlotRange { first: own.slot.0, last: own.slot.0 }),

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
-use crate::base::id::{AccountId, CatalogueName, GroupName, ProducerId, ShardId, Slot};
+use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, ProducerId, ShardId, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::invoicing::cycle::{BillHash, Posting};
+use crate::billing::invoicing::cycle::{BillHash, Inputs, Posting};
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
@@ -72,6 +72,8 @@ pub enum Command {
     CutPlain { slot: Slot, cycle: CycleId, manual: bool },
     /// As `Billed`, for the plain customers that entry `cut` has cut; their cycle goes into pages of history.
     BilledPlain { slot: Slot, cycle: CycleId, cut: u64, bills: Vec<PlainBill> },
+    /// Makes imported customers of the slot plain again before this cycle is cut for them.
+    Compact { slot: Slot, cycle: CycleId },
     /// Moves an old cycle of the slot's hierarchies out of memory, into a page of history.
     StoreCycle { slot: Slot, cycle: CycleId },
     /// Brings a hierarchy's newest stored cycle back, for a correction or a refund. `stored` is from its page.
@@ -143,15 +145,61 @@ pub struct StoredCycle {
 }
 
 /// What the fold of one plain customer came to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlainBill {
     /// Of the customer in its slot.
     pub number: u32,
     /// `None`: nothing is billed.
     pub body: Option<Hash>,
     pub payable: Money,
-    /// `None`: neither body nor archive is stored, for the plain writer makes both from the page of history.
+    /// `None`: neither body nor archive is stored, for a reader makes both from the page of history.
     pub archive: Option<Hash>,
+    /// From machine version 2 on.
+    pub details: Option<Arc<BillDetails>>,
+}
+
+impl PlainBill {
+    /// `None`: the catalogue's.
+    pub fn currency(&self) -> Option<Currency> {
+        self.details.as_ref()?.currency
+    }
+
+    pub fn postings(&self) -> &[Posting] {
+        self.details.as_ref().map_or(&[], |details| &details.postings)
+    }
+
+    pub fn correction(&self) -> Option<&PlainCorrection> {
+        self.details.as_ref()?.correction.as_ref()
+    }
+
+    /// The same bill without a correction. A billing run then makes that.
+    pub fn without_correction(&self) -> PlainBill {
+        let details = BillDetails { currency: self.currency(), postings: self.postings().to_vec(), correction: None };
+        PlainBill { details: (details != BillDetails::default()).then(|| Arc::new(details)), ..self.clone() }
+    }
+}
+
+/// The parts of a [`PlainBill`] that most bills lack.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BillDetails {
+    /// Set if it is not the catalogue's.
+    pub currency: Option<Currency>,
+    pub postings: Vec<Posting>,
+    pub correction: Option<PlainCorrection>,
+}
+
+/// The correction of the cycle before for its late usage. It is issued right after the bill of the close.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlainCorrection {
+    /// `None`: the late usage changes nothing. A body is always stored.
+    pub body: Option<Hash>,
+    pub payable: Money,
+    pub currency: Currency,
+    pub postings: Vec<Posting>,
+    /// Of the corrected cycle.
+    pub inputs: Inputs,
+    /// The bills of a cycle are issued one after the other, even if the clock stands still.
+    pub not_before: Timestamp,
 }
 
 /// An account that goes from one hierarchy to another.

@@ -17,7 +17,7 @@ pub use encoding::{codec, snapshot, wire, wire_pages, wire_plain, wire_state};
 pub use invoicing::{archive, billing_runs, contents, cycles, due, fold_source, history};
 pub use metering::{epochs, ingest, producers, sealing};
 pub use moves::{level_outbox, slot_migration};
-pub use plain::{plain_close, plain_fold, plain_root};
+pub use plain::{issued_month, plain_close, plain_extras, plain_fold, plain_forecast, plain_root};
 pub use receivables::books_query;
 
 pub mod admissible;

@@ -25,6 +25,7 @@ use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::contract::balance::BalanceKey;
 use crate::placement::slot_of;
+use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Aggregation;
 use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
@@ -159,24 +160,33 @@ impl SlotData {
         joined(self.counters.observations.of(number, first, ordinal), join)
     }
 
-    /// What a series counted in a cycle that is in memory, by bucket. One that only keeps something has one of nothing.
-    pub(super) fn counted_and_observed(&self, number: u32, ordinal: u32) -> (Vec<(Option<u16>, SideCell)>, Vec<Entry>) {
-        let (mut cells, observations) = (self.counted(number, ordinal), self.observations(number, ordinal));
-        if cells.is_empty() && !observations.is_empty() {
-            cells.push((None, SideCell::default()));
+    /// Adds the counters of some series in a cycle that is in memory, as a fold under that catalogue takes them.
+    pub(super) fn add_counters(
+        &self,
+        series: impl Iterator<Item = u32>,
+        (cycle, catalogue): (CycleId, &Catalogue),
+        counters: &mut Vec<FoldCounter>,
+    ) {
+        for number in series {
+            // A meter that keeps observations has one counter a cycle, which may be of nothing.
+            let mut observations = self.observations(number, cycle.ordinal());
+            let mut cells = self.cells(number, cycle.ordinal());
+            let first = cells.next().or_else(|| (!observations.is_empty()).then(Default::default));
+            let Some(first) = first else { continue };
+            let meter = catalogue.meter_by_id(self.meter_of(number).id.as_str());
+            let meter = meter.expect("usage is counted only in cycles whose catalogue version has its meter");
+            for (bucket, SideCell { value, records }) in std::iter::once(first).chain(cells) {
+                let (series, observations) = (self.series.key_of(number), std::mem::take(&mut observations));
+                counters.push(FoldCounter { series, meter, bucket, value, records, observations });
+            }
         }
-        (cells, observations)
     }
 
     /// What a series counted in a cycle that is in memory, by bucket.
-    pub(super) fn counted(&self, number: u32, ordinal: u32) -> Vec<(Option<u16>, SideCell)> {
-        let mut cells = Vec::new();
+    pub(super) fn cells(&self, number: u32, ordinal: u32) -> impl Iterator<Item = (Option<u16>, SideCell)> {
         let (value, records) = self.counters.lanes[lane_of(ordinal)].read(number);
-        if records > 0 {
-            cells.push((None, SideCell { value, records }));
-        }
-        cells.extend(self.counters.buckets.of(number, ordinal).map(|(key, cell)| (key.bucket, cell)));
-        cells
+        let buckets = self.counters.buckets.of(number, ordinal).map(|(key, cell)| (key.bucket, cell));
+        (records > 0).then_some((None, SideCell { value, records })).into_iter().chain(buckets)
     }
 }
 
@@ -390,7 +400,7 @@ impl View {
             }
 
             let mut buckets: BTreeMap<Option<u16>, (SideCell, SideCell)> = BTreeMap::new();
-            for (bucket, cell) in slot.counted(series, ordinal).into_iter().filter(|_| in_memory) {
+            for (bucket, cell) in slot.cells(series, ordinal).filter(|_| in_memory) {
                 buckets.entry(bucket).or_default().0 = cell;
             }
             for (SideKey { bucket, .. }, cell) in slot.counters.late.of(series, ordinal) {
@@ -440,26 +450,7 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
         let mut source = self.source_of(row, cycle, None, blobs)?;
-        let ordinal = cycle.ordinal();
-        for series in slot.series_of(row) {
-            let (cells, mut observations) = slot.counted_and_observed(series, ordinal);
-            if cells.is_empty() {
-                continue;
-            }
-            let id = &slot.meter_of(series).id;
-            let meter = source.catalogue.meter_by_id(id.as_str());
-            let meter = meter.expect("usage is counted only in cycles whose catalogue version has its meter");
-            let key = slot.series.key_of(series);
-            source.counters.extend(cells.into_iter().map(|(bucket, cell)| FoldCounter {
-                series: key.clone(),
-                meter,
-                bucket,
-                value: cell.value,
-                records: cell.records,
-                // Meters that keep something have one counter a cycle.
-                observations: std::mem::take(&mut observations),
-            }));
-        }
+        slot.add_counters(slot.series_of(row).into_iter(), (cycle, &source.catalogue), &mut source.counters);
         Ok(source)
     }
 

@@ -14,7 +14,7 @@ use super::metering::epochs::Epochs;
 use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
-use super::plain::plain_root::{PlainRoot, Profiles};
+use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 pub use crate::base::formats::MACHINE_VERSION;
 use crate::base::hash::Hash;
@@ -329,6 +329,24 @@ impl LiveSlot {
         self.data.roots.row_mut(number)
     }
 
+    /// Makes an exception a plain customer again.
+    pub fn put_plain(&mut self, number: u32, plain: PlainRoot) {
+        self.data.directory.put(&plain.name, &plain.name, &[]).expect("an entry can always be removed");
+        self.data.roots.put_plain(number, plain);
+        self.due.times.remove(&number);
+        self.due.with_threshold.remove(&number);
+    }
+
+    /// Notes a record that came after its cycle's cut. A plain customer stays one if that is its newest cut cycle.
+    pub fn note_late(&mut self, number: u32, cycle: CycleId, machine: u32) {
+        let stays_plain = |plain: &PlainRoot| machine >= GENERAL_MACHINE && plain.open() == cycle.next();
+        if self.data.roots[number].plain().is_some_and(stays_plain) {
+            self.data.roots.change_plain(number, |own| own.change_extras(|own| own.late = own.late.saturating_add(1)));
+        } else {
+            Arc::make_mut(&mut self.row_mut(number).cycles).note_late(cycle);
+        }
+    }
+
     /// Whether nothing was written since that copy was made.
     pub fn is_still(&self, copy: &Arc<SlotData>) -> bool {
         self.frozen.as_ref().is_some_and(|frozen| Arc::ptr_eq(frozen, copy))
@@ -478,7 +496,7 @@ impl State {
         live.due.changed(number);
         if let Some(plain) = live.data.roots[number].plain() {
             self.promoted = Some((number, plain.clone()));
-            live.row_mut(number);
+            live.row_mut(number).is_imported = self.machine >= GENERAL_MACHINE;
         }
         Ok((live, number))
     }
@@ -487,10 +505,9 @@ impl State {
     pub(super) fn keep_plain(&mut self) {
         let Some((number, plain)) = self.promoted.take() else { return };
         let live = self.slots[usize::from(slot_of(plain.name.as_str()).0)].as_mut().expect("its slot was just written");
-        if *live.data.roots.row(number) == plain.row() {
+        if *live.data.roots.row(number) == (RootRow { is_imported: self.machine >= GENERAL_MACHINE, ..plain.row() }) {
             live.thaw();
-            live.data.directory.put(&plain.name, &plain.name, &[]).expect("an entry can always be removed");
-            live.data.roots.put_plain(number, plain);
+            live.put_plain(number, plain);
         }
     }
 

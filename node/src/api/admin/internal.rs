@@ -128,8 +128,8 @@ impl Internal for InternalService {
             let slot = Slot(u16::try_from(*slot).map_err(|error| ApiError::invalid(error.to_string()))?);
             let result = shard.plain_folds().result(slot, *cut);
             new_slots.extend(result.is_none().then_some(slot));
-            let digest = result.flatten().and_then(|bills| plain_folds::digest(&bills, numbers));
-            hashes.push(digest.map(|own| own.to_vec().into()).unwrap_or_default());
+            let digests = result.flatten().and_then(|bills| plain_folds::digests(&bills, numbers));
+            hashes.push(digests.unwrap_or_default().into());
         }
 
         if !new.is_empty() || !new_slots.is_empty() {

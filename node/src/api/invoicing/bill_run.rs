@@ -12,14 +12,15 @@ use reckoner_client::task;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::placement::slot_of;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::PlainSlot;
-use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, enough};
+use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, enough};
 use crate::routing::context::Context;
 use crate::routing::roster::{self, CycleStage, Part, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
@@ -113,6 +114,12 @@ impl BillRun {
             if tell.send(Ok(progress)).await.is_err() || is_over {
                 return Ok(());
             }
+
+            // Customers who become plain again do so before any slot is cut, so that each slot is cut once.
+            if try_join_all(parts.iter().map(|part| self.compact(part))).await?.contains(&true) {
+                listed_at = None;
+                continue;
+            }
             for refusals in try_join_all(parts.iter().map(|part| self.cut(part))).await? {
                 let again = refusals.roots.into_iter().filter(|(root, _)| !self.refused_once.insert(root.clone()));
                 self.refusals.roots.extend(again);
@@ -158,6 +165,17 @@ impl BillRun {
             }
         }
         progress
+    }
+
+    /// Makes the imported exceptions of a shard plain again. Answers whether there were any.
+    async fn compact(&self, part: &Part) -> Result<bool, ApiError> {
+        let rows = part.rows.iter().filter(|row| row.can_compact);
+        let mut is_changed = false;
+        for commands in compactions(rows.map(|row| (slot_of(row.root.as_str()), self.cycle))) {
+            let (outcomes, _) = shard_client::execute(&self.context, part.shard, &commands).await?;
+            is_changed |= outcomes.contains(&CommandOutcome::Done(Done::Changed));
+        }
+        Ok(is_changed)
     }
 
     /// Cuts the exceptions of a shard, and as many of its slots as keep it busy.

@@ -17,7 +17,7 @@ use crate::base::internal::{FoldId, FoldedRequest, PlainFoldId};
 use crate::peers::calls;
 use crate::replica::bills_due::DueBills;
 use crate::replica::folds::FoldOutcome;
-use crate::replica::plain_folds::digest;
+use crate::replica::plain_folds::digests;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
@@ -37,6 +37,22 @@ impl PlainOutcome {
         DueBills::Plain(self.slot, self.cycle, self.cut)
     }
 
+    /// Its bills and their postings, which make the size of its command.
+    pub fn size(&self) -> usize {
+        let corrections = self.bills.iter().filter_map(PlainBill::correction).map(|own| 1 + own.postings.len());
+        self.bills.iter().map(|bill| 1 + bill.postings().len()).chain(corrections).sum()
+    }
+
+    /// The bills that it issues, corrections included.
+    pub fn bill_count(&self) -> usize {
+        self.bills.iter().flat_map(|bill| [bill.body, bill.correction().and_then(|own| own.body)]).flatten().count()
+    }
+
+    /// Leaves the corrections to billing runs.
+    pub fn drop_corrections(&mut self) {
+        self.bills.iter_mut().filter(|own| own.correction().is_some()).for_each(|own| *own = own.without_correction());
+    }
+
     pub fn command(self) -> Command {
         Command::BilledPlain { slot: self.slot, cycle: self.cycle, cut: self.cut, bills: self.bills }
     }
@@ -46,7 +62,7 @@ impl PlainOutcome {
 #[derive(Default)]
 pub struct Agreement {
     /// The position of each fold in the answers, and the leader's own hash of it where anybody is asked.
-    own: BTreeMap<DueBills, (usize, Option<Hash>)>,
+    own: BTreeMap<DueBills, (usize, Option<Vec<u8>>)>,
     /// By node: a hash for each fold, empty where there is none yet.
     others: BTreeMap<u64, Vec<Bytes>>,
     voters: usize,
@@ -65,7 +81,7 @@ impl Agreement {
         let (mut request, mut own) = (FoldedRequest { shard: shard.id().0, ..Default::default() }, BTreeMap::new());
         for outcome in folded {
             let BilledRoot { root, cycle, run, .. } = &outcome.billed;
-            own.insert(DueBills::Hierarchy(outcome.task()), (request.tasks.len(), Some(outcome.digest)));
+            own.insert(DueBills::Hierarchy(outcome.task()), (request.tasks.len(), Some(outcome.digest.to_vec())));
             request.tasks.push(FoldId { root: root.to_string(), cycle: cycle.ordinal(), run: *run });
         }
         for (at, outcome) in (folded.len()..).zip(plain) {
@@ -74,7 +90,7 @@ impl Agreement {
                 continue;
             }
             let numbers: Vec<u32> = outcome.bills.iter().map(|bill| bill.number).collect();
-            own.insert(outcome.task(), (at, digest(&outcome.bills, &numbers)));
+            own.insert(outcome.task(), (at, digests(&outcome.bills, &numbers)));
             request.plain.push(PlainFoldId { slot: outcome.slot.0.into(), cut: outcome.cut, numbers });
         }
 
@@ -91,6 +107,14 @@ impl Agreement {
         (self.others.len() + 1 - without.len() - different.len()) * 2 > self.voters
     }
 
+    /// Whether a majority also has the leader's corrections. A replica that cannot read a page has none from it, and
+    /// that must not hold up the close.
+    pub fn covers_corrections(&self, task: &DueBills) -> bool {
+        let (at, own) = &self.own[task];
+        let agree = self.others.values().filter(|hashes| hashes.get(*at).map(|hash| &hash[..]) == own.as_deref());
+        (agree.count() + 1) * 2 > self.voters
+    }
+
     /// Why the bills of a task wait; `None` where the leader had not folded them when it asked.
     pub fn doubt(&self, task: &DueBills) -> Option<String> {
         let [without, different] = self.own.contains_key(task).then(|| self.doubters(task))?;
@@ -102,11 +126,12 @@ impl Agreement {
 
     /// The nodes without a result, and those with another one.
     fn doubters(&self, task: &DueBills) -> [Vec<u64>; 2] {
-        let ((at, own), mut doubters) = (self.own[task], [Vec::new(), Vec::new()]);
+        let ((at, own), mut doubters) = (&self.own[task], [Vec::new(), Vec::new()]);
+        let own = own.as_ref().and_then(|own| own.get(..size_of::<Hash>()));
         for (node, hashes) in &self.others {
-            match hashes.get(at).filter(|hash| !hash.is_empty()) {
+            match hashes.get(*at).filter(|hash| !hash.is_empty()) {
                 None => doubters[0].push(*node),
-                Some(hash) if own.is_none_or(|own| hash[..] != own) => doubters[1].push(*node),
+                Some(hash) if own.is_none_or(|own| !hash.starts_with(own)) => doubters[1].push(*node),
                 Some(_) => (),
             }
         }

@@ -38,7 +38,10 @@ pub const PLAIN_AHEAD: u32 = 16_384;
 /// Slots of one entry with such cuts: usage waits behind it.
 pub const PLAIN_SLOTS_MAX: usize = 512;
 
-/// Slots join an entry until it has so many bills of plain customers.
+/// Slots join an entry until it makes so many customers plain again.
+const COMPACT_ENTRY_CUSTOMERS: usize = 128;
+
+/// Slots join an entry until it has so many bills and postings of plain customers.
 const PLAIN_ENTRY_BILLS: usize = 2_048;
 
 /// How soon to look again while folds run at peers. Those of this replica wake the clock when they end.
@@ -151,7 +154,8 @@ impl CycleClock {
         if !time.is_trusted {
             // What follows from the time alone waits until a majority of clocks agrees what time it is.
             found.due.retain(|due| {
-                !matches!(due.step, DueStep::Cut | DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall))
+                let by_date = matches!(due.step, DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall));
+                !by_date && !matches!(due.step, DueStep::Cut | DueStep::Compact)
             });
             found.plain.retain(|due| due.cut.is_some());
         }
@@ -176,10 +180,12 @@ impl CycleClock {
                 .extend(found.ids_retained_from.filter(|from| *from < before).map(|_| Command::ExpireIds { before }));
         }
         let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut to_compact = Vec::new();
         for due in found.due {
             let (root, cycle) = (due.root, due.cycle);
             match due.step {
                 DueStep::Cut => commands.push(Command::Cut { root, cycle, manual: false }),
+                DueStep::Compact => to_compact.push((due.slot, cycle)),
                 DueStep::BillingRun(cause) => commands.push(Command::StartBillingRun { root, cycle, cause }),
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
                 DueStep::Store => drop(to_store.insert((due.slot, cycle))),
@@ -193,7 +199,9 @@ impl CycleClock {
 
         let (plain, to_cut): (Vec<PlainDue>, Vec<PlainDue>) =
             found.plain.into_iter().partition(|due| due.cut.is_some());
-        commands.extend(plain_cuts(&plain, &to_cut));
+        // Customers who become plain again do so before any slot is cut, so that each slot is cut once.
+        let compaction = compactions(to_compact.into_iter()).into_iter().next();
+        commands.extend(compaction.unwrap_or_else(|| plain_cuts(&plain, &to_cut)));
 
         let of_plain = plain.iter().filter_map(|due| Some(DueBills::Plain(due.slot, due.cycle, due.cut?)));
         self.due.seen(&tasks.iter().cloned().map(DueBills::Hierarchy).chain(of_plain).collect(), is_sweep && !is_full);
@@ -262,10 +270,14 @@ impl CycleClock {
             }
         }
         plain.retain(|own| agreement.is_reached(&own.task()));
+        plain
+            .iter_mut()
+            .filter(|own| !agreement.covers_corrections(&own.task()))
+            .for_each(PlainOutcome::drop_corrections);
         while !plain.is_empty() {
-            let slots = enough(plain.iter().map(|own| own.bills.len()), PLAIN_ENTRY_BILLS);
+            let slots = enough(plain.iter().map(PlainOutcome::size), PLAIN_ENTRY_BILLS);
             let tasks: Vec<DueBills> = plain[..slots].iter().map(PlainOutcome::task).collect();
-            let bills = plain[..slots].iter().flat_map(|own| &own.bills).filter(|bill| bill.body.is_some()).count();
+            let bills = plain[..slots].iter().map(PlainOutcome::bill_count).sum();
             is_done |= self.record(plain.drain(..slots).map(PlainOutcome::command).collect(), bills).await?;
             tasks.iter().for_each(|task| self.due.billed(task));
         }
@@ -324,6 +336,20 @@ fn plain_cuts(waiting: &[PlainDue], due: &[PlainDue]) -> Vec<Command> {
     let room = PLAIN_AHEAD.saturating_sub(waiting.iter().map(|own| own.customers).sum());
     let slots = enough(due.iter().map(|own| own.customers as usize), room as usize).min(PLAIN_SLOTS_MAX);
     due[..slots].iter().map(|own| Command::CutPlain { slot: own.slot, cycle: own.cycle, manual: false }).collect()
+}
+
+/// The entries that make exceptions plain again, given the slot and the open cycle of each.
+pub fn compactions(customers: impl Iterator<Item = (Slot, CycleId)>) -> Vec<Vec<Command>> {
+    let mut counts: BTreeMap<(Slot, CycleId), usize> = BTreeMap::new();
+    customers.for_each(|own| *counts.entry(own).or_default() += 1);
+    let (mut entries, counts) = (Vec::new(), Vec::from_iter(counts));
+    let mut rest = &counts[..];
+    while let Some(some) = rest.split_off(..enough(rest.iter().map(|own| own.1), COMPACT_ENTRY_CUSTOMERS))
+        && !some.is_empty()
+    {
+        entries.push(some.iter().map(|&((slot, cycle), _)| Command::Compact { slot, cycle }).collect());
+    }
+    entries
 }
 
 /// How many of the first sizes it takes to have `wanted` together; all where they have less.

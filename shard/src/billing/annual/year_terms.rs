@@ -63,7 +63,7 @@ impl Cycles {
 }
 
 /// Whether something climbed a price's ladder of a contract year, or was free before it.
-fn is_climbed(posting: &Posting) -> bool {
+pub(crate) fn is_climbed(posting: &Posting) -> bool {
     use BalanceKind::{PoolFree, PoolUnits};
     matches!(posting.balance.kind, PoolUnits | PoolFree)
 }

@@ -1,11 +1,12 @@
 //! Writes a bill's body in the form of the messages in `wire.rs`. Names, dimensions and sources are written once each,
 //! and numbered in order of first use.
 
-use std::hash::{BuildHasher as _, Hasher as _};
+use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use prost::encoding::{message, sint64};
+use smallvec::SmallVec;
 
 use super::bill::{
     BalanceChange, BillBody, FIRST_MACHINE, Item, Line, PricePart, SharedPool, Source, Tier, UnpricedReason,
@@ -19,7 +20,7 @@ use crate::base::protobuf::Fields as _;
 use crate::base::time::CycleId;
 use crate::base::zigzag;
 use crate::pricing::pool::SplitKey;
-use crate::usage::series::Dimensions;
+use crate::usage::series::{Dimensions, is_same_text};
 
 /// Encodes one body after another in the same memory.
 #[derive(Default)]
@@ -49,11 +50,37 @@ struct Table {
 }
 
 struct TableEntry {
-    hash: u64,
+    ends: Ends,
     /// The position of the value in the table's bytes.
     at: usize,
-    length: u32,
     number: u32,
+}
+
+/// The length of a value with its first and last bytes. That is all of a value of up to 16 bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Ends(usize, u64, u64);
+
+impl Ends {
+    #[inline(always)]
+    fn of(value: &[u8]) -> Ends {
+        if let Some((first, last)) = value.first_chunk().zip(value.last_chunk()) {
+            return Ends(value.len(), u64::from_le_bytes(*first), u64::from_le_bytes(*last));
+        }
+        if let Some((first, last)) = value.first_chunk().zip(value.last_chunk()) {
+            return Ends(value.len(), u32::from_le_bytes(*first).into(), u32::from_le_bytes(*last).into());
+        }
+        Ends(value.len(), value.iter().fold(0, |all, byte| all << 8 | u64::from(*byte)), 0)
+    }
+
+    fn is_whole(self) -> bool {
+        self.0 <= 16
+    }
+
+    #[inline(always)]
+    fn hash(self, value: &[u8]) -> u64 {
+        let hasher = FixedState::default();
+        if self.is_whole() { hasher.hash_one((self.1, self.2)) } else { hasher.hash_one(value) }
+    }
 }
 
 impl Table {
@@ -66,20 +93,15 @@ impl Table {
     /// The number of a value, from 0. The value is added if it is new.
     #[inline]
     fn number_of(&mut self, field: u32, value: &[u8]) -> u32 {
-        let mut hasher = FixedState::default().build_hasher();
-        hasher.write(value);
-        let hash = hasher.finish();
-        let is_it = |own: &TableEntry| {
-            own.hash == hash
-                && own.length as usize == value.len()
-                && (value.is_empty() || self.bytes[own.at..][..value.len()] == *value)
-        };
+        let ends = Ends::of(value);
+        let hash = ends.hash(value);
+        let is_it = |own: &TableEntry| own.ends == ends && (ends.is_whole() || self.bytes[own.at..].starts_with(value));
         if let Some(known) = self.index.find(hash, is_it) {
             return known.number;
         }
         let number = self.push(field, value);
-        let entry = TableEntry { hash, at: self.bytes.len() - value.len(), length: value.len() as u32, number };
-        self.index.insert_unique(hash, entry, |own| own.hash);
+        let entry = TableEntry { ends, at: self.bytes.len() - value.len(), number };
+        self.index.insert_unique(hash, entry, |own| own.ends.hash(&self.bytes[own.at..][..own.ends.0]));
         number
     }
 
@@ -99,7 +121,7 @@ struct Strings<'a> {
 
 impl Strings<'_> {
     fn of(&mut self, text: &str) -> u32 {
-        if text == self.root { 0 } else { self.table.number_of(body::STRINGS, text.as_bytes()) + 1 }
+        if is_same_text(text, self.root) { 0 } else { self.table.number_of(body::STRINGS, text.as_bytes()) + 1 }
     }
 }
 
@@ -153,14 +175,16 @@ struct BodyWriter<'a> {
 impl BodyWriter<'_> {
     fn dimensions(&mut self, dimensions: &Dimensions) -> u32 {
         use fields::dimensions::{ATTRIBUTES, OPERATION, REGION, SERVICE, USAGE_TYPE};
-        let pairs = dimensions.attributes.iter().flat_map(|(name, value)| [name, value]);
-        let attributes: Vec<u64> = pairs.map(|text| self.strings.of(text).into()).collect();
+        let mut attributes = SmallVec::<[u64; 8]>::new();
+        for (name, value) in &dimensions.attributes {
+            attributes.extend([name, value].map(|text| self.strings.of(text).into()));
+        }
         self.value.clear();
         self.value.scalar(SERVICE, self.strings.of(&dimensions.service));
         self.value.scalar(USAGE_TYPE, self.strings.of(&dimensions.usage_type));
         self.value.scalar(OPERATION, self.strings.of(&dimensions.operation));
         self.value.scalar(REGION, self.strings.of(&dimensions.region));
-        self.value.packed(ATTRIBUTES, attributes.into_iter());
+        self.value.packed(ATTRIBUTES, attributes.iter().copied());
         self.dimensions.number_of(body::DIMENSIONS, self.value)
     }
 

@@ -19,8 +19,8 @@ pub struct Wide {
     pub high: u64,
 }
 
-/// The fields below 40 are its layout, which the bills of many customers have in common: a plain writer hashes it once
-/// for all of them. From 40 on come the customer's own name, terms and figures.
+/// The fields below 40 are its layout, which the bills of many customers have in common: the writer of machine
+/// version 1 hashes it once for all of them. From 40 on come the customer's own name, terms and figures.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Body {
     #[prost(uint32, tag = "1")]

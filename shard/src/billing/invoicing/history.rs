@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::cycle::{CarryForward, Cycles, IssuedBill, LadderPostings, OffCycleBills, Posting, post};
 use super::kind::Cause;
 use crate::base::hash::Hash;
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Timestamp};
 use crate::contract::commitment::YEAR;
 
 /// Closed cycles that always stay in memory: nearly all late usage and refunds are of these.
@@ -22,6 +22,42 @@ pub const RECORD_BYTES_MAX: usize = 6 << 20;
 const BILL_BYTES: usize = 144;
 const POSTING_BYTES: usize = 128;
 const RUN_BYTES: usize = 200;
+
+impl CarryForward {
+    /// For a cycle whose predecessors have posted nothing.
+    pub(crate) fn nothing(until: CycleId) -> CarryForward {
+        let (latest, balances, ladder_postings) = Default::default();
+        CarryForward { until, latest, balances, ladder_postings, posted_at: None }
+    }
+
+    /// Takes in the next cycle: what it brought to ladders, and all its postings with the times of their bills.
+    pub(crate) fn add_cycle<'p>(
+        &mut self,
+        ladders: Option<LadderPostings>,
+        postings: impl Iterator<Item = (Timestamp, &'p Posting)>,
+        latest: Hash,
+    ) {
+        (self.until, self.latest) = (self.until.next(), latest);
+        self.ladder_postings.retain(|own| own.cycle.ordinal() + YEAR > self.until.ordinal());
+        self.ladder_postings.extend(ladders);
+        self.post(postings);
+    }
+
+    /// Takes in a correction of the newest stored cycle that brought nothing to ladders. The hash of its `bill` names
+    /// that cycle's record from now on.
+    pub(crate) fn add_correction(&mut self, bill: Hash, postings: &[Posting], at: Timestamp) {
+        self.latest = bill;
+        self.post(postings.iter().map(|own| (at, own)));
+    }
+
+    fn post<'p>(&mut self, postings: impl Iterator<Item = (Timestamp, &'p Posting)>) {
+        for (at, own) in postings {
+            post(&mut self.balances, &own.balance, own.amount);
+            self.posted_at = self.posted_at.max(Some(at));
+        }
+        self.balances.retain(|key, _| !key.is_over(self.until));
+    }
+}
 
 impl Cycles {
     /// The cycle that may leave memory now: it is the oldest, and nothing of it waits for a bill.
@@ -44,34 +80,22 @@ impl Cycles {
     /// Where no cycle is cut.
     pub fn store_oldest(&mut self, write: impl FnOnce(Cycles) -> Hash) {
         let cycle = self.oldest_in_memory();
-        let until = cycle.next();
 
         // Later cycles of its contract year need to know at which prices it climbed.
-        let earlier = self.carried.iter().flat_map(|carried| &carried.ladder_postings);
-        let mut ladder_postings: Vec<LadderPostings> =
-            earlier.filter(|own| own.cycle.ordinal() + YEAR > until.ordinal()).cloned().collect();
-        ladder_postings.extend(self.ladder_postings(cycle).map(|(_, postings)| LadderPostings {
+        let ladders = self.ladder_postings(cycle).map(|(_, postings)| LadderPostings {
             cycle,
             inputs: self.cut[0].inputs.clone(),
             postings: postings.into_iter().cloned().collect(),
-        }));
-
-        // Its postings join the sum of those before.
+        });
         let cut = self.cut.remove(0);
         let off_cycle: Vec<_> = self.off_cycle.extract_if(.., |own| own.run.cycle == cycle).collect();
-        let mut balances = self.carried_balances();
-        let mut posted_at = self.carried.as_ref().and_then(|carried| carried.posted_at);
-        for (at, postings) in off_cycle.iter().map(|own| (own.run.at, &own.postings)).chain([(cut.at, &cut.postings)]) {
-            for own in postings {
-                post(&mut balances, &own.balance, own.amount);
-                posted_at = posted_at.max(Some(at));
-            }
-        }
-        balances.retain(|key, _| !key.is_over(until));
+        let mut carried = self.carried.as_deref().cloned().unwrap_or_else(|| CarryForward::nothing(cycle));
+        let bills = off_cycle.iter().map(|own| (own.run.at, &own.postings)).chain([(cut.at, &cut.postings)]);
+        carried.add_cycle(ladders, bills.flat_map(|(at, all)| all.iter().map(move |own| (at, own))), Hash::default());
 
-        let carried = self.carried.take();
-        let latest = write(Cycles { open: until, carried, cut: vec![cut], off_cycle, ..Cycles::new(self.first) });
-        self.carried = Some(Arc::new(CarryForward { until, latest, balances, ladder_postings, posted_at }));
+        let (open, before) = (cycle.next(), self.carried.take());
+        carried.latest = write(Cycles { open, carried: before, cut: vec![cut], off_cycle, ..Cycles::new(self.first) });
+        self.carried = Some(Arc::new(carried));
         self.cut.shrink_to_fit();
         self.off_cycle.shrink_to_fit();
     }
@@ -85,7 +109,7 @@ impl Cycles {
     }
 
     /// About how many bytes the record of the oldest cycle takes, rather more.
-    fn record_bytes(&self, cycle: CycleId) -> usize {
+    pub(crate) fn record_bytes(&self, cycle: CycleId) -> usize {
         let of_bill = |(_, bill): (_, &IssuedBill)| BILL_BYTES + bill.payer.as_str().len();
         let bills: usize = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(of_bill).sum();
         let of_run = |own: &OffCycleBills| match &own.run.cause {

@@ -97,6 +97,13 @@ pub fn expand(
 }
 
 impl PlanTerms {
+    /// Gives the subscriptions of a customer with one account to another such customer.
+    pub(in crate::billing) fn rename_subscriber(&mut self, customer: &AccountId) {
+        if let Some((_, coverages)) = self.coverages.pop_first() {
+            self.coverages.insert(customer.clone(), coverages);
+        }
+    }
+
     /// The subscriptions that cover somebody: the narrowest first, and of equal ones the last of the contract.
     fn coverages<'t>(&'t self, user: User<'t>) -> impl Iterator<Item = &'t Coverage> {
         let User { account, group, payer, root } = user;
@@ -113,12 +120,18 @@ impl PlanTerms {
 
     /// The form of a SKU that prices somebody's usage at a time.
     pub fn sku_at(&self, user: User<'_>, sku: SkuIndex, at: Timestamp) -> SkuIndex {
+        if self.coverages.is_empty() {
+            return sku;
+        }
         let mut plans = self.coverages(user).flat_map(|own| &own.plans).filter(|(time, _)| time.contains(at));
         plans.find_map(|(_, skus)| skus.get(&sku).copied()).unwrap_or(sku)
     }
 
     /// The time that stands for usage which cannot be divided: somebody's last moment with a plan, or the cycle's.
     pub fn last_moment(&self, user: User<'_>, cycle: &Period) -> Timestamp {
+        if self.coverages.is_empty() {
+            return Timestamp(cycle.until.0 - 1);
+        }
         let ends = self.coverages(user).flat_map(|own| &own.plans).map(|(time, _)| time.until);
         Timestamp(ends.max().unwrap_or(cycle.until).0 - 1)
     }

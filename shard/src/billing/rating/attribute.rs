@@ -71,8 +71,10 @@ fn divide_narrow(total: i128, weights: &[i128]) -> Option<Parts> {
     parts.push(left - steps as i128);
 
     // Fewer steps are left than there are parts: the largest remainders get one each, ties to the earlier weight.
-    if steps > 0 {
-        rests.select_nth_unstable(steps - 1);
+    match steps {
+        0 => (),
+        1 => rests[0] = *rests.iter().min()?,
+        _ => _ = rests.select_nth_unstable(steps - 1),
     }
     rests[..steps].iter().for_each(|(_, index)| parts[*index] += 1);
     Some(parts)

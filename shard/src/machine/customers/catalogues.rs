@@ -173,9 +173,9 @@ impl State {
         let mut roots: Vec<&str> = Vec::new();
         for root in self.customers(name, version) {
             let needed = match root {
-                Root::Plain(plain) => plain.profile.stages,
-                Root::Exception(row) => {
-                    let contracts = &row.contracts;
+                Root::Plain(plain) if plain.documents().is_none() => plain.profile.stages,
+                _ => {
+                    let contracts = &root.row().contracts;
                     let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
                     contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
                 }

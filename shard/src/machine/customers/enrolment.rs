@@ -134,6 +134,7 @@ fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment,
         last_bill: [0; 32],
         series: 0,
         newest: NONE,
+        extras: None,
     }
 }
 

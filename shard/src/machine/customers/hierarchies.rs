@@ -54,7 +54,8 @@ impl State {
         }
 
         // A repeated document changes nothing; a new one waits for the billing run.
-        let is_plain = live.is_some_and(|live| live.data.is_plain(&document.root));
+        let known = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].plain());
+        let is_plain = known.is_some_and(|plain| plain.own_hierarchy().is_none());
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
         let digest = *blake3::hash(bytes).as_bytes();
@@ -171,6 +172,7 @@ impl State {
             newest: NONE,
             halted: None,
             plain_until: document.cycles.first,
+            is_imported: false,
         })));
         live.opens.push(live.data.roots[number].open_ordinal());
         live.due.changed(number);

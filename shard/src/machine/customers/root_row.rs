@@ -85,6 +85,8 @@ pub struct RootRow {
     pub halted: Option<u64>,
     /// Cycles before this one were closed while it was a plain customer: its slot has counted their bills.
     pub plain_until: CycleId,
+    /// A command made it an exception under machine version 2 or later, so it may become plain again.
+    pub is_imported: bool,
 }
 
 impl RootRow {

@@ -40,7 +40,14 @@ impl Root {
     }
 
     pub fn hierarchy(&self) -> Arc<Hierarchy> {
-        self.either(|plain| Arc::new(plain.hierarchy()), |row| row.hierarchy.clone())
+        self.own_hierarchy()
+            .cloned()
+            .unwrap_or_else(|| self.either(|own| own.hierarchy().into(), |row| row.hierarchy.clone()))
+    }
+
+    /// `None` for a plain customer with one account.
+    pub fn own_hierarchy(&self) -> Option<&Arc<Hierarchy>> {
+        self.either(PlainRoot::own_hierarchy, |row| Some(&row.hierarchy))
     }
 
     pub fn cycles(&self) -> Arc<Cycles> {
@@ -98,7 +105,7 @@ impl Root {
         self.either(|plain| plain.open().ordinal(), RootRow::open_ordinal)
     }
 
-    pub(in crate::machine) fn check_not_halted(&self) -> Result<(), Refusal> {
+    pub fn check_not_halted(&self) -> Result<(), Refusal> {
         self.either(|_| Ok(()), RootRow::check_not_halted)
     }
 
@@ -249,8 +256,10 @@ impl Roots {
         let before = Cohort::of(plain);
         change(plain);
         let after = Cohort::of(plain);
-        self.join(after);
-        self.leave(before);
+        if after != before {
+            self.join(after);
+            self.leave(before);
+        }
     }
 
     /// How many series a hierarchy has, and its newest member, to be changed with the table.

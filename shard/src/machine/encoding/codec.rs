@@ -190,9 +190,8 @@ fn to_wire(command: &Command) -> wire::Command {
 
         // Plain customers come and are billed many at a time.
         Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
-        Command::CutPlain { slot, cycle, manual } => {
-            Kind::CutPlain(wire_plain::CutPlain { slot: slot.0.into(), cycle: cycle.ordinal(), manual: *manual })
-        }
+        Command::CutPlain { slot, cycle, manual } => Kind::CutPlain(wire_plain::CutPlain::of(*slot, *cycle, *manual)),
+        Command::Compact { slot, cycle } => Kind::Compact(wire::StoreCycle::of(*slot, *cycle)),
         Command::BilledPlain { slot, cycle, cut, bills } => {
             Kind::BilledPlain(wire_plain::BilledPlain::of(slot.0, cycle.ordinal(), *cut, bills))
         }
@@ -239,9 +238,7 @@ fn to_wire(command: &Command) -> wire::Command {
         }),
 
         // The rest manage stored data and the state machine itself.
-        Command::StoreCycle { slot, cycle } => {
-            Kind::StoreCycle(wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() })
-        }
+        Command::StoreCycle { slot, cycle } => Kind::StoreCycle(wire::StoreCycle::of(*slot, *cycle)),
         Command::RecallCycle { root, cycle, stored } => Kind::RecallCycle(wire::RecallCycle {
             root: root.to_string(),
             cycle: cycle.ordinal(),
@@ -309,6 +306,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             Command::CutPlain { slot: slot(cut.slot)?, cycle: cycle(cut.cycle)?, manual: cut.manual }
         }
         Kind::BilledPlain(billed) => billed.command()?,
+        Kind::Compact(own) => Command::Compact { slot: slot(own.slot)?, cycle: cycle(own.cycle)? },
 
         // These commands close and bill cycles.
         Kind::Cut(cut) => Command::Cut { root: account(&cut.root)?, cycle: cycle(cut.cycle)?, manual: cut.manual },

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::codec::{Entry, decode_entry};
 use crate::base::hash::{Hash, hex};
-use crate::base::id::ShardId;
+use crate::base::id::{ShardId, Slot};
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, decode, encode};
@@ -31,6 +31,7 @@ use crate::contract::document::ContractDocument;
 use crate::machine::command::*;
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
+use crate::machine::invoicing::contents::ContentId;
 use crate::machine::moves::slot_migration_test::empty;
 use crate::machine::plain::plain_fold::DoubleFold;
 use crate::machine::state::{MACHINE_VERSION, State};
@@ -122,19 +123,17 @@ fn history() -> Vec<TestShard> {
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
 
-    // A plain customer comes as a row, and its September is closed with its slot.
-    store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(CLAUSES, "")))));
+    // A plain customer comes as a row and is closed with its slot. It has a balance and late usage, and then a new
+    // contract, after which it becomes plain again.
+    let credit = r#"{"id":"c","mechanism":"credit","amount":"1"}"#;
+    store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(&format!("{CLAUSES},{credit}"), "")))));
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
-    let (slot, september) = (slot_of("initech"), cycle("2024-09"));
-    store.shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
-    let bills = store
-        .shard
-        .state
-        .view()
-        .fold_plain(slot, &store.shard.blobs, DoubleFold::All, &mut Default::default())
-        .unwrap()
-        .bills;
-    store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
+    close_slot(&mut store.shard, "initech", "2024-09");
+    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 2, &[90])), "1 late");
+    assert!(close_slot(&mut store.shard, "initech", "2024-10")[0].correction().is_some());
+    let document = ContractDocument::empty(&account("initech"), cycle("2024-11"), cycle("2024-11")).canonical();
+    store.shard.ok(Command::PutContract { document, job: String::new() });
+    assert_eq!(store.shard.ok(Command::Compact { slot: slot_of("initech"), cycle: cycle("2024-11") }), Done::Changed);
 
     let (name, rule) = ("month".into(), Some(WatchRule::Budget { amount: "50".parse().unwrap() }));
     let action = SlotAction::Watch { root: account("acme"), name, rule };
@@ -171,6 +170,28 @@ fn history() -> Vec<TestShard> {
     vec![other, store.shard]
 }
 
+/// Closes a month for the plain customers in a customer's slot.
+fn close_slot(shard: &mut TestShard, customer: &str, month: &str) -> Vec<PlainBill> {
+    let (slot, cycle) = (slot_of(customer), cycle(month));
+    shard.ok(Command::CutPlain { slot, cycle, manual: true });
+    let bills = fold_slot(&mut shard.state, slot, &shard.blobs, &shard.effects);
+    shard.ok(Command::BilledPlain { slot, cycle, cut: shard.index, bills: bills.clone() });
+    bills
+}
+
+/// The pages of history are among `effects`.
+fn fold_slot(state: &mut State, slot: Slot, blobs: &Shelf, effects: &[Effect]) -> Vec<PlainBill> {
+    let pages = |id: &ContentId| {
+        effects.iter().find_map(|effect| match effect {
+            Effect::ContentMade { hash, bytes, .. } if *hash == id.hash => Some(bytes.to_vec()),
+            _ => None,
+        })
+    };
+    let fold =
+        state.view().fold_plain_with_corrections(slot, (blobs, &pages), DoubleFold::Drawn, &mut Default::default());
+    fold.unwrap().bills
+}
+
 /// What is replayed and what comes of it.
 struct Replay {
     state: State,
@@ -178,6 +199,7 @@ struct Replay {
     blobs: Shelf,
     bodies: BTreeMap<Hash, BillBody>,
     archives: BTreeMap<Hash, Vec<u8>>,
+    effects: Vec<Effect>,
     /// Bodies that the last entry billed.
     billed: Vec<Hash>,
 }
@@ -191,6 +213,7 @@ impl Replay {
             blobs: blobs.clone(),
             bodies,
             archives,
+            effects: Vec::new(),
             billed: Vec::new(),
         }
     }
@@ -204,18 +227,15 @@ impl Replay {
                     roots.iter().for_each(|agreed| self.bill(agreed));
                 }
                 if let Command::BilledPlain { slot, bills, .. } = command {
-                    let folded = self
-                        .state
-                        .view()
-                        .fold_plain(*slot, &self.blobs, DoubleFold::Drawn, &mut Default::default())
-                        .map(|own| own.bills);
-                    assert_eq!(folded.as_ref(), Ok(bills), "plain bills are other bytes than they were");
+                    let folded = fold_slot(&mut self.state, *slot, &self.blobs, &self.effects);
+                    assert_eq!(&folded, bills, "plain bills are other bytes than they were");
                     self.billed.extend(bills.iter().filter_map(|bill| bill.body));
                 }
             }
         }
         self.index += 1;
-        self.state.apply(self.index, bytes, &self.blobs).expect("an entry applies for good");
+        let applied = self.state.apply(self.index, bytes, &self.blobs).expect("an entry applies for good");
+        self.effects.extend(applied.effects);
     }
 
     fn bill(&mut self, agreed: &BilledRoot) {
@@ -317,6 +337,7 @@ fn kind(command: &Command) -> &'static str {
         Command::StoreCycle { .. } => "store-cycle",
         Command::RecallCycle { .. } => "recall-cycle",
         Command::Enrol(_) => "enrol",
+        Command::Compact { .. } => "compact",
         Command::CutPlain { .. } => "cut-plain",
         Command::BilledPlain { .. } => "billed-plain",
         Command::ExpireIds { .. } => "expire-ids",
@@ -327,7 +348,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 29;
+const KINDS: usize = 30;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -6,10 +6,12 @@ pub(super) mod snapshot_cycles;
 pub(super) mod snapshot_rows;
 pub(super) mod snapshot_slot;
 pub mod wire;
+pub(super) mod wire_carried;
 pub(super) mod wire_ids;
 pub(super) mod wire_moves;
 pub mod wire_pages;
 pub mod wire_plain;
+mod wire_plain_rows;
 pub mod wire_state;
 pub(super) mod wire_values;
 

@@ -4,20 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::wire;
+use super::wire_carried::{carried_from_wire, carried_to_wire};
 use super::wire_state;
 use super::wire_values::{
-    account, cause_from_wire, cause_to_wire, cycle, hash, issued_from_wire, issued_to_wire, money_to_wire,
-    posting_from_wire, posting_to_wire, some_hash, text,
+    account, balance_to_wire, balances_from_wire, cause_from_wire, cause_to_wire, cycle, hash, inputs_from_wire,
+    inputs_to_wire, issued_from_wire, issued_to_wire, posting_from_wire, posting_to_wire, some_hash, text,
 };
 use crate::base::id::AccountId;
-use crate::base::money::Money;
 use crate::base::time::Timestamp;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{
-    BillingRun, CarryForward, Chain, CutCycle, Cycles, Inputs, IssuedBill, LadderPostings, Late, OffCycleBills, Phase,
-    ScheduleProgress, Unbillable,
+    BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, ScheduleProgress, Unbillable,
 };
-use crate::contract::balance::BalanceKey;
 use crate::machine::state::{FrozenCounters, SlotData};
 
 pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
@@ -78,69 +75,6 @@ pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles 
     }
 }
 
-fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
-    wire::Posting { balance: key.to_string(), amount: money_to_wire(*amount) }
-}
-
-fn balances_from_wire(balances: &[wire::Posting]) -> Result<BTreeMap<BalanceKey, Money>, String> {
-    balances.iter().map(|own| posting_from_wire(own).map(|own| (own.balance, own.amount))).collect()
-}
-
-fn carried_to_wire(carried: &CarryForward) -> wire_state::CarryForward {
-    let of_cycle = |own: &LadderPostings| wire_state::LadderPostings {
-        cycle: own.cycle.ordinal(),
-        inputs: Some(inputs_to_wire(&own.inputs)),
-        postings: own.postings.iter().map(posting_to_wire).collect(),
-    };
-    wire_state::CarryForward {
-        until: carried.until.ordinal(),
-        latest: carried.latest.to_vec(),
-        balances: carried.balances.iter().map(balance_to_wire).collect(),
-        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect(),
-        posted_at: carried.posted_at.map(|at| at.0),
-    }
-}
-
-fn carried_from_wire(carried: &wire_state::CarryForward) -> Result<Arc<CarryForward>, String> {
-    let of_cycle = |own: &wire_state::LadderPostings| {
-        Ok(LadderPostings {
-            cycle: cycle(own.cycle)?,
-            inputs: Arc::new(inputs_from_wire(own.inputs.as_ref())?),
-            postings: own.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
-        })
-    };
-    Ok(Arc::new(CarryForward {
-        until: cycle(carried.until)?,
-        latest: hash(&carried.latest)?,
-        balances: balances_from_wire(&carried.balances)?,
-        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect::<Result<_, String>>()?,
-        posted_at: carried.posted_at.map(Timestamp),
-    }))
-}
-
-fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
-    let contract = inputs.contract.as_ref();
-    wire::Inputs {
-        catalogue_version: inputs.catalogue_version,
-        catalogue_hash: inputs.catalogue_hash.to_vec(),
-        contract_version: contract.map_or(0, |(version, _)| *version),
-        contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
-        // None was written before there was a second.
-        machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
-    }
-}
-
-fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
-    let inputs = inputs.ok_or("the catalogue and contract versions of a cycle are missing")?;
-    let contract = match inputs.contract_version {
-        0 => None,
-        version => Some((version, hash(&inputs.contract_hash)?)),
-    };
-    let (catalogue_version, catalogue_hash) = (inputs.catalogue_version, hash(&inputs.catalogue_hash)?);
-    let machine = inputs.machine.max(FIRST_MACHINE);
-    Ok(Inputs { catalogue_version, catalogue_hash, contract, machine })
-}
-
 fn run_to_wire(run: &BillingRun) -> wire_state::BillingRun {
     wire_state::BillingRun {
         cycle: run.cycle.ordinal(),
@@ -185,7 +119,7 @@ fn off_cycle_from_wire(own_run: &wire_state::BillingRun) -> Result<OffCycleBills
 pub(in crate::machine) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Result<Cycles, String> {
     let mut restored = Cycles::new(cycle(cycles.first)?);
     restored.open = cycle(cycles.open)?;
-    restored.carried = cycles.carried.as_ref().map(carried_from_wire).transpose()?;
+    restored.carried = cycles.carried.as_ref().map(carried_from_wire).transpose()?.map(Arc::new);
     restored.is_recalled = cycles.is_recalled;
 
     // Chains come first, so that bills can share their payers' names.

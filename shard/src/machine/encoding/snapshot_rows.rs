@@ -17,6 +17,7 @@ use crate::base::formats;
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
 use crate::base::zigzag;
 use crate::billing::invoicing::cycle::Cycles;
+use crate::machine::plain::plain_extras::OwnDocuments;
 use crate::machine::state::{AutomaticBills, ContractVersion, MeterRow, RootRow};
 use crate::pricing::aggregation::AGGREGATIONS;
 use crate::pricing::document::{Bucket, LevelDocument, LevelRecords, LevelWeigh};
@@ -240,28 +241,39 @@ pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
         hierarchy: Some(hierarchy_to_wire(row.hierarchy.parts())),
         document: row.document.to_vec(),
         catalogue: row.catalogue.into(),
-        contracts: row
-            .contracts
-            .iter()
-            .map(|contract| wire_state::Contract {
-                version: contract.version,
-                hash: contract.hash.to_vec(),
-                effective: contract.effective.ordinal(),
-                until: contract.until.map(|until| until.ordinal()),
-                document: contract.document.to_vec(),
-                stages: contract.stages,
-                automatic: u32::from(contract.automatic.purchases) | u32::from(contract.automatic.shortfalls) << 1,
-            })
-            .collect(),
+        contracts: row.contracts.iter().map(contract_to_wire).collect(),
         cycles: Some(cycles_to_wire(&row.cycles)),
         jobs: row.jobs.iter().map(|job| job.to_vec()).collect(),
         halted: row.halted,
         plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
+        is_imported: row.is_imported,
     }
 }
 
-pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String> {
-    let hierarchy = hierarchy_from_wire(root.hierarchy.as_ref().ok_or("a customer's hierarchy is missing")?)?;
+/// The documents of a plain customer have the form of a root without cycles.
+pub(super) fn documents_to_wire(documents: &OwnDocuments) -> wire_state::Root {
+    wire_state::Root {
+        hierarchy: documents.hierarchy.as_ref().map(|own| hierarchy_to_wire(own.parts())),
+        document: documents.document.to_vec(),
+        contracts: documents.contracts.iter().map(contract_to_wire).collect(),
+        jobs: documents.jobs.iter().map(|job| job.to_vec()).collect(),
+        ..wire_state::Root::default()
+    }
+}
+
+fn contract_to_wire(contract: &ContractVersion) -> wire_state::Contract {
+    wire_state::Contract {
+        version: contract.version,
+        hash: contract.hash.to_vec(),
+        effective: contract.effective.ordinal(),
+        until: contract.until.map(|until| until.ordinal()),
+        document: contract.document.to_vec(),
+        stages: contract.stages,
+        automatic: u32::from(contract.automatic.purchases) | u32::from(contract.automatic.shortfalls) << 1,
+    }
+}
+
+pub(super) fn documents_from_wire(root: &wire_state::Root) -> Result<OwnDocuments, String> {
     let contract = |contract: &wire_state::Contract| {
         Ok::<_, String>(ContractVersion {
             version: contract.version,
@@ -277,16 +289,28 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
         })
     };
     let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long"));
+    Ok(OwnDocuments {
+        hierarchy: root.hierarchy.as_ref().map(hierarchy_from_wire).transpose()?.map(Arc::new),
+        document: hash(&root.document)?,
+        jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
+        contracts: root.contracts.iter().map(contract).collect::<Result<_, _>>()?,
+    })
+}
+
+pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String> {
+    let OwnDocuments { hierarchy, document, jobs, contracts } = documents_from_wire(root)?;
+    let hierarchy = hierarchy.ok_or("a customer's hierarchy is missing")?;
     let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a customer's billing cycles are missing")?)?;
     let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..cycles });
     Ok(RootRow {
         plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
-        hierarchy: Arc::new(hierarchy),
-        document: hash(&root.document)?,
+        hierarchy,
+        document,
         catalogue: root.catalogue as u16,
-        contracts: Arc::new(root.contracts.iter().map(contract).collect::<Result<_, _>>()?),
+        contracts: Arc::new(contracts),
         cycles,
-        jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
+        jobs,
+        is_imported: root.is_imported,
         series: 0,
         newest: NONE,
         halted: root.halted,

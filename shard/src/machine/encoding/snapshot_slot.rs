@@ -11,7 +11,7 @@ use super::snapshot_rows::{
 };
 use super::wire;
 use super::wire_ids::{mark_from_wire, mark_to_wire, read_queues, run_from_wire, run_to_wire, write_queues};
-use super::wire_plain::RootPacker;
+use super::wire_plain::{PlainExtras, RootPacker};
 use super::wire_state;
 use super::wire_values::{
     account, cycle, file_from_wire, file_to_wire, hash, period_from_wire, period_to_wire, slot, text,
@@ -156,6 +156,7 @@ fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
         let part = part.plain.get_or_insert_default();
         packed(&mut part.roots).number(number);
         writer.pack(&mut part.terms, plain, packed(&mut part.roots));
+        part.extras.extend(plain.extras.as_ref().map(|extras| PlainExtras::of(number, extras)));
     });
     in_parts(data.plain_bills.iter(), put, |part, (cycle, bills)| {
         part.plain.get_or_insert_default().bills.extend([cycle.ordinal().into(), *bills]);

@@ -16,7 +16,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33"
+                33, 34"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -82,6 +82,8 @@ pub mod command {
         UpgradeStateMachine(u32),
         #[prost(sint64, tag = "33")]
         ExpireIds(i64),
+        #[prost(message, tag = "34")]
+        Compact(super::StoreCycle),
     }
 }
 
@@ -137,6 +139,37 @@ pub struct BilledPlain {
     /// Packed, of each: the customer's number, the hash of the body, the payable, the hash of the archive.
     #[prost(bytes = "vec", tag = "4")]
     pub bills: Vec<u8>,
+    #[prost(message, repeated, tag = "5")]
+    pub details: Vec<BillDetails>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct BillDetails {
+    /// The position of its bill.
+    #[prost(uint32, tag = "1")]
+    pub at: u32,
+    #[prost(string, tag = "2")]
+    pub currency: String,
+    #[prost(message, repeated, tag = "3")]
+    pub postings: Vec<Posting>,
+    #[prost(message, optional, boxed, tag = "4")]
+    pub correction: Option<Box<PlainCorrection>>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct PlainCorrection {
+    #[prost(bytes = "vec", tag = "1")]
+    pub body: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub payable: Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub currency: String,
+    #[prost(message, repeated, tag = "4")]
+    pub postings: Vec<Posting>,
+    #[prost(message, optional, tag = "5")]
+    pub inputs: Option<Inputs>,
+    #[prost(int64, tag = "6")]
+    pub not_before: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]

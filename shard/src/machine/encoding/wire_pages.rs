@@ -3,7 +3,8 @@
 
 use prost::Message;
 
-use super::wire_state::Metric;
+use super::wire::Posting;
+use super::wire_state::{ArchivedSeries, Metric};
 
 #[derive(Clone, PartialEq, Message)]
 pub struct HistoryPage {
@@ -17,6 +18,63 @@ pub struct HistoryPage {
     /// A page of payments has these, and nothing else.
     #[prost(message, repeated, tag = "4")]
     pub payers: Vec<PayerRecord>,
+    /// A page of corrections has these, and nothing else. They add to rows in earlier pages of the cycle.
+    #[prost(message, repeated, tag = "5")]
+    pub corrections: Vec<CorrectionRow>,
+}
+
+/// The correction of a plain customer's cycle for its late usage.
+#[derive(Clone, PartialEq, Message)]
+pub struct CorrectionRow {
+    #[prost(string, tag = "1")]
+    pub root: String,
+    /// The entry that issued it, and that entry's time.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    #[prost(int64, tag = "3")]
+    pub at: i64,
+    #[prost(message, repeated, tag = "4")]
+    pub late: Vec<ArchivedSeries>,
+    /// The hash of the body. This and the following fields are empty if the late usage changed nothing.
+    #[prost(bytes = "vec", tag = "5")]
+    pub body: Vec<u8>,
+    #[prost(string, tag = "6")]
+    pub currency: String,
+    #[prost(uint64, tag = "7")]
+    pub number: u64,
+    #[prost(int64, tag = "8")]
+    pub issued_at: i64,
+    #[prost(bytes = "vec", tag = "9")]
+    pub previous: Vec<u8>,
+    #[prost(message, repeated, tag = "10")]
+    pub postings: Vec<Posting>,
+    /// Packed, as in a row.
+    #[prost(bytes = "vec", tag = "11")]
+    pub payable: Vec<u8>,
+}
+
+/// The parts of a plain customer's row that most rows lack. Rows have them from machine version 2 on.
+#[derive(Clone, PartialEq, Message)]
+pub struct RowDetails {
+    /// Of the bill, if it is not the catalogue's.
+    #[prost(string, tag = "1")]
+    pub currency: String,
+    /// The balances that the bill was computed with, as the customer held them.
+    #[prost(bytes = "vec", tag = "2")]
+    pub carried: Vec<u8>,
+    /// Of a bill that is stored beside the page.
+    #[prost(message, repeated, tag = "3")]
+    pub postings: Vec<Posting>,
+    /// Set if the customer's own contract replaced the standard one; 0 if that had ended.
+    #[prost(uint32, optional, tag = "4")]
+    pub contract_version: Option<u32>,
+    #[prost(bytes = "vec", tag = "5")]
+    pub contract_hash: Vec<u8>,
+    /// The hash of the bill that corrected the cycle before, right after this one was issued, and its postings.
+    #[prost(bytes = "vec", tag = "6")]
+    pub correction: Vec<u8>,
+    #[prost(message, repeated, tag = "7")]
+    pub correction_postings: Vec<Posting>,
 }
 
 /// The stored payments of one payer, as postcard writes them.
@@ -43,7 +101,7 @@ pub struct HistoryRecord {
 #[derive(Clone, PartialEq, Message)]
 pub struct PlainPage {
     #[prost(message, required, tag = "1")]
-    pub terms: super::wire_plain::SharedTerms,
+    pub terms: super::wire_plain_rows::SharedTerms,
     /// One for each cut.
     #[prost(string, repeated, tag = "2")]
     pub currencies: Vec<String>,

@@ -8,53 +8,39 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
 
+use super::snapshot_rows::{documents_from_wire, documents_to_wire};
 pub use super::wire::{BilledPlain, CutPlain, Enrol, Profile};
-use super::wire_values::{account, cycle, hash, slot, text};
+pub use super::wire_plain_rows::{PlainCut, PlainExtras, PlainRoots, SharedTerms};
+use super::wire_values::{
+    account, cycle, hash, inputs_from_wire, inputs_to_wire, money_from_wire, money_to_wire, posting_from_wire,
+    posting_to_wire, slot, text,
+};
+use super::{wire, wire_state};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
 use crate::base::hash::Hash;
-use crate::base::id::CatalogueName;
+use crate::base::id::{CatalogueName, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
-use crate::base::time::{DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::contract::standard::StandardContract;
 use crate::machine::command::{self, Command};
+use crate::machine::plain::plain_extras;
 use crate::machine::plain::plain_root::{self, PlainRoot, Profiles, profile_hash};
 use crate::usage::series::NONE;
 
-/// What packed customers name by number, in the order in which they first do.
-#[derive(Clone, PartialEq, Message)]
-pub struct SharedTerms {
-    #[prost(message, repeated, tag = "1")]
-    pub profiles: Vec<Profile>,
-    #[prost(message, repeated, tag = "2")]
-    pub cuts: Vec<PlainCut>,
-}
+impl PlainExtras {
+    pub(super) fn of(root: u32, extras: &plain_extras::PlainExtras) -> PlainExtras {
+        let documents = extras.documents.as_deref().map(|own| documents_to_wire(own).encode_to_vec());
+        PlainExtras { root, carried: extras.carried.to_vec(), late: extras.late, late_due: extras.late_due, documents }
+    }
 
-/// What a snapshot holds of the plain customers of a slot, or a part of that.
-#[derive(Clone, PartialEq, Message)]
-pub struct PlainRoots {
-    #[prost(message, required, tag = "1")]
-    pub terms: SharedTerms,
-    /// Packed, of each: its number, then a [`PackedRoot`].
-    #[prost(bytes = "vec", repeated, tag = "3")]
-    pub roots: Vec<Vec<u8>>,
-    /// Cycle and number of its bills in turn.
-    #[prost(uint64, repeated, tag = "4")]
-    pub bills: Vec<u64>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct PlainCut {
-    #[prost(uint64, tag = "1")]
-    pub index: u64,
-    #[prost(int64, tag = "2")]
-    pub at: i64,
-    #[prost(uint32, tag = "3")]
-    pub machine: u32,
-    #[prost(uint64, tag = "4")]
-    pub catalogue_version: u64,
-    #[prost(bytes = "vec", tag = "5")]
-    pub catalogue_hash: Vec<u8>,
+    fn read(&self, until: CycleId) -> Result<Arc<plain_extras::PlainExtras>, String> {
+        plain_extras::unpack_carried(&self.carried, until)?;
+        let documents = self.documents.as_deref().map(wire_state::Root::decode).transpose().map_err(text)?;
+        let documents = documents.as_ref().map(documents_from_wire).transpose()?.map(Arc::new);
+        let (carried, late, late_due) = (self.carried.as_slice().into(), self.late, self.late_due);
+        Ok(Arc::new(plain_extras::PlainExtras { carried, late, late_due, documents }))
+    }
 }
 
 impl Profile {
@@ -86,6 +72,53 @@ impl Enrol {
     }
 }
 
+impl CutPlain {
+    pub(super) fn of(slot: Slot, cycle: CycleId, manual: bool) -> CutPlain {
+        CutPlain { slot: slot.0.into(), cycle: cycle.ordinal(), manual }
+    }
+}
+
+impl wire::StoreCycle {
+    pub(super) fn of(slot: Slot, cycle: CycleId) -> wire::StoreCycle {
+        wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() }
+    }
+}
+
+impl wire::BillDetails {
+    fn of(at: u32, details: &command::BillDetails) -> wire::BillDetails {
+        let correction = details.correction.as_ref().map(|own| wire::PlainCorrection {
+            body: hash_bytes(&own.body).to_vec(),
+            payable: money_to_wire(own.payable),
+            currency: own.currency.to_string(),
+            postings: own.postings.iter().map(posting_to_wire).collect(),
+            inputs: Some(inputs_to_wire(&own.inputs)),
+            not_before: own.not_before.0,
+        });
+        let currency = details.currency.map(|own| own.to_string()).unwrap_or_default();
+        let postings = details.postings.iter().map(posting_to_wire).collect();
+        wire::BillDetails { at, currency, postings, correction: correction.map(Box::new) }
+    }
+
+    fn read(&self) -> Result<command::BillDetails, String> {
+        let postings = |all: &[wire::Posting]| all.iter().map(posting_from_wire).collect::<Result<Vec<_>, _>>();
+        let correction = |own: &wire::PlainCorrection| {
+            Ok::<_, String>(command::PlainCorrection {
+                body: (!own.body.is_empty()).then(|| hash(&own.body)).transpose()?,
+                payable: money_from_wire(&own.payable)?,
+                currency: Currency::new(&own.currency).map_err(text)?,
+                postings: postings(&own.postings)?,
+                inputs: inputs_from_wire(own.inputs.as_ref())?,
+                not_before: Timestamp(own.not_before),
+            })
+        };
+        Ok(command::BillDetails {
+            currency: (!self.currency.is_empty()).then(|| Currency::new(&self.currency)).transpose().map_err(text)?,
+            postings: postings(&self.postings)?,
+            correction: self.correction.as_deref().map(correction).transpose()?,
+        })
+    }
+}
+
 impl BilledPlain {
     pub(in crate::machine) fn of(slot: u16, cycle: u32, cut: u64, bills: &[command::PlainBill]) -> BilledPlain {
         let mut packed = Vec::with_capacity(48 * bills.len());
@@ -95,14 +128,19 @@ impl BilledPlain {
             packed.signed(bill.payable.0);
             packed.bytes(hash_bytes(&bill.archive));
         }
-        BilledPlain { slot: slot.into(), cycle, cut, bills: packed }
+        let details = (0..).zip(bills).filter_map(|(at, bill)| Some(wire::BillDetails::of(at, bill.details.as_ref()?)));
+        BilledPlain { slot: slot.into(), cycle, cut, bills: packed, details: details.collect() }
     }
 
     pub(in crate::machine) fn command(self) -> Result<Command, String> {
         let (mut packed, mut bills) = (Unpacker(&self.bills), Vec::with_capacity(self.bills.len() / 36));
         while !packed.is_empty() {
             let (number, body, payable) = (packed.number()?, packed.hash()?, Money(packed.signed()?));
-            bills.push(command::PlainBill { number, body, payable, archive: packed.hash()? });
+            bills.push(command::PlainBill { number, body, payable, archive: packed.hash()?, details: None });
+        }
+        for details in &self.details {
+            let bill = bills.get_mut(details.at as usize).ok_or("details refer to a missing bill")?;
+            bill.details = Some(Arc::new(details.read()?));
         }
         Ok(Command::BilledPlain { slot: slot(self.slot)?, cycle: cycle(self.cycle)?, cut: self.cut, bills })
     }
@@ -188,8 +226,21 @@ impl<'a> PackedRoot<'a> {
             return Err("a plain customer has an invalid start day".to_owned());
         }
         let (name, last_bill) = (account(self.name)?, self.last_bill.unwrap_or_default());
-        let (day, bills) = (self.day, self.bills);
-        Ok(PlainRoot { name, profile, catalogue: 0, first, day, until, cut, bills, last_bill, series: 0, newest: NONE })
+        let (day, bills, (catalogue, series, extras)) = (self.day, self.bills, Default::default());
+        Ok(PlainRoot {
+            name,
+            profile,
+            catalogue,
+            first,
+            day,
+            until,
+            cut,
+            bills,
+            last_bill,
+            series,
+            newest: NONE,
+            extras,
+        })
     }
 }
 
@@ -235,7 +286,7 @@ impl PlainRoots {
         }
         let cuts = (0..self.terms.cuts.len()).map(|at| self.terms.cut(at)).collect::<Result<Vec<_>, _>>()?;
 
-        let mut roots = Vec::new();
+        let (mut roots, mut extras) = (Vec::new(), self.extras.iter().peekable());
         for mut packed in self.roots.iter().map(|bytes| Unpacker(bytes)) {
             while !packed.is_empty() {
                 let (number, own) = (packed.number()?, PackedRoot::read(&mut packed)?);
@@ -245,9 +296,11 @@ impl PlainRoots {
                     .cut
                     .map(|cut| cuts.get(cut).cloned().ok_or("a plain customer's cycle cutoff is missing"))
                     .transpose()?;
-                roots.push((number, PlainRoot { catalogue, ..own.unpack(profile, cut)? }));
+                let plain = own.unpack(profile, cut)?;
+                let extras = extras.next_if(|own| own.root == number).map(|own| own.read(plain.until)).transpose()?;
+                roots.push((number, PlainRoot { catalogue, extras, ..plain }));
             }
         }
-        Ok(roots)
+        extras.next().map_or(Ok(roots), |_| Err("balances or documents refer to a missing customer".to_owned()))
     }
 }

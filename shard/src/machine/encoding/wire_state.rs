@@ -4,6 +4,7 @@
 use prost::Message;
 
 use super::wire::{Bill, Cause, FileProgress, Genesis, Inputs, Period, Posting, PutDirectory};
+pub use super::wire_carried::{CarryForward, LadderPostings};
 use super::wire_ids::{IdQueue, IdRun, SealMark};
 use super::wire_moves::{ActivateCatalogue, LevelRecord, MovedSlot, PendingCatalogue, Transfer};
 
@@ -169,7 +170,7 @@ pub struct SlotPart {
     pub pages: Vec<PageId>,
     /// `roots` are the others, which take the numbers that these leave free.
     #[prost(message, optional, tag = "29")]
-    pub plain: Option<super::wire_plain::PlainRoots>,
+    pub plain: Option<super::wire_plain_rows::PlainRoots>,
     /// Parts of its books, each in postcard.
     #[prost(bytes = "vec", repeated, tag = "30")]
     pub books: Vec<Vec<u8>>,
@@ -260,6 +261,8 @@ pub struct Root {
     /// Its first cycles that were closed while it was a plain customer.
     #[prost(uint32, tag = "8")]
     pub plain_cycles: u32,
+    #[prost(bool, tag = "9")]
+    pub is_imported: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -528,31 +531,6 @@ pub struct HomeOf {
     pub file: Option<FileProgress>,
     #[prost(int64, tag = "4")]
     pub day: i64,
-}
-
-/// What later cycles need of the stored ones.
-#[derive(Clone, PartialEq, Message)]
-pub struct CarryForward {
-    #[prost(uint32, tag = "1")]
-    pub until: u32,
-    #[prost(bytes = "vec", tag = "2")]
-    pub latest: Vec<u8>,
-    #[prost(message, repeated, tag = "3")]
-    pub balances: Vec<Posting>,
-    #[prost(message, repeated, tag = "4")]
-    pub ladder_postings: Vec<LadderPostings>,
-    #[prost(sint64, optional, tag = "5")]
-    pub posted_at: Option<i64>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct LadderPostings {
-    #[prost(uint32, tag = "1")]
-    pub cycle: u32,
-    #[prost(message, optional, tag = "2")]
-    pub inputs: Option<Inputs>,
-    #[prost(message, repeated, tag = "3")]
-    pub postings: Vec<Posting>,
 }
 
 /// Names a page of history.

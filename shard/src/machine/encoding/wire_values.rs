@@ -1,13 +1,17 @@
 //! Values that commands, outcomes and snapshots share, as they stand in messages and back.
 
+use std::collections::BTreeMap;
+
 use super::wire;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::invoicing::cycle::{BillHash, IssuedBill, Posting};
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
 use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::contract::balance::BalanceKey;
 use crate::machine::command::{BilledRoot, FileProgress};
 
 pub(super) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
@@ -38,11 +42,11 @@ pub(super) fn period_from_wire(period: &wire::Period) -> Period {
     Period { from: Timestamp(period.from), until: Timestamp(period.until) }
 }
 
-pub(super) fn posting_to_wire(posting: &Posting) -> wire::Posting {
+pub(in crate::machine) fn posting_to_wire(posting: &Posting) -> wire::Posting {
     wire::Posting { balance: posting.balance.to_string(), amount: money_to_wire(posting.amount) }
 }
 
-pub(super) fn posting_from_wire(posting: &wire::Posting) -> Result<Posting, String> {
+pub(in crate::machine) fn posting_from_wire(posting: &wire::Posting) -> Result<Posting, String> {
     Ok(Posting { balance: posting.balance.parse().map_err(text)?, amount: money_from_wire(&posting.amount)? })
 }
 
@@ -182,4 +186,35 @@ pub(in crate::machine) fn slot(number: u32) -> Result<Slot, String> {
 
 pub(in crate::machine) fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
+}
+
+pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
+    let contract = inputs.contract.as_ref();
+    wire::Inputs {
+        catalogue_version: inputs.catalogue_version,
+        catalogue_hash: inputs.catalogue_hash.to_vec(),
+        contract_version: contract.map_or(0, |(version, _)| *version),
+        contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
+        // None was written before there was a second.
+        machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
+    }
+}
+
+pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
+    let inputs = inputs.ok_or("the catalogue and contract versions of a cycle are missing")?;
+    let contract = match inputs.contract_version {
+        0 => None,
+        version => Some((version, hash(&inputs.contract_hash)?)),
+    };
+    let (catalogue_version, catalogue_hash) = (inputs.catalogue_version, hash(&inputs.catalogue_hash)?);
+    let machine = inputs.machine.max(FIRST_MACHINE);
+    Ok(Inputs { catalogue_version, catalogue_hash, contract, machine })
+}
+
+pub(super) fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
+    wire::Posting { balance: key.to_string(), amount: money_to_wire(*amount) }
+}
+
+pub(super) fn balances_from_wire(balances: &[wire::Posting]) -> Result<BTreeMap<BalanceKey, Money>, String> {
+    balances.iter().map(|own| posting_from_wire(own).map(|own| (own.balance, own.amount))).collect()
 }

@@ -77,7 +77,7 @@ impl SlotData {
         cycle: CycleId,
     ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a> {
         let counted = move |number| {
-            let cells = self.counted(number, cycle.ordinal());
+            let cells = self.cells(number, cycle.ordinal()).collect();
             let join = self.meter_of(number).join();
             (cells, join.map_or_else(BTreeMap::new, |join| self.observations_of(number, cycle.ordinal(), join)))
         };
@@ -90,7 +90,7 @@ impl SlotData {
     }
 
     /// The same of some series, by their numbers.
-    pub(super) fn late_of(&self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+    pub(in crate::machine) fn late_of(&self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
         let ordinal = cycle.ordinal();
         let counted = move |number| {
             let cells = self.counters.late.of(number, ordinal).map(|(key, cell)| (key.bucket, cell)).collect();
@@ -138,13 +138,18 @@ pub(in crate::machine) fn archive(
     wire_state::Archive { format: ARCHIVE_FORMAT, root: root.to_string(), cycle: cycle.ordinal(), series }
 }
 
-/// A series that has nothing but the sum and the records of a month.
-pub(in crate::machine) fn month_series(
-    key: &SeriesKey,
-    meter: &str,
-    (value, records): (i128, u64),
-) -> wire_state::ArchivedSeries {
-    pack(key, meter, &[(None, SideCell { value, records })], &BTreeMap::new())
+/// Puts the series of one account into the order of an archive.
+pub(in crate::machine) fn sort_series(series: &mut [wire_state::ArchivedSeries]) {
+    fn texts(series: &wire_state::ArchivedSeries) -> impl Iterator<Item = impl Iterator<Item = u8>> {
+        let names = series.dimensions.iter().flat_map(|own| {
+            [&own.service, &own.usage_type, &own.operation, &own.region].into_iter().chain(&own.attributes)
+        });
+        names.map(|name| name.bytes())
+    }
+    series.sort_by(|one, other| {
+        let different = texts(one).zip(texts(other)).map(|(one, other)| one.cmp(other)).find(|order| order.is_ne());
+        different.unwrap_or_else(|| texts(one).count().cmp(&texts(other).count()))
+    });
 }
 
 fn pack(
@@ -194,7 +199,24 @@ fn unpack(series: &wire_state::ArchivedSeries, catalogue: &Catalogue) -> Result<
 pub fn read_archive(bytes: &[u8], catalogue: &Catalogue) -> Result<Vec<FoldCounter>, String> {
     let mut counters = Vec::new();
     for series in &decode(bytes)?.series {
-        let ArchivedCounters { key: series, meter, mut cells, observations, join } = unpack(series, catalogue)?;
+        unpack(series, catalogue)?.add_to(&mut counters);
+    }
+    Ok(counters)
+}
+
+/// The same for series that may occur several times, as those of an archive and its late usage do.
+pub(in crate::machine) fn read_series<'s>(
+    series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
+    catalogue: &Catalogue,
+) -> Result<Vec<FoldCounter>, String> {
+    let mut counters = Vec::new();
+    join_all(series, catalogue)?.into_iter().for_each(|series| series.add_to(&mut counters));
+    Ok(counters)
+}
+
+impl ArchivedCounters {
+    fn add_to(self, counters: &mut Vec<FoldCounter>) {
+        let ArchivedCounters { key: series, meter, mut cells, observations, join } = self;
         let mut observations: Vec<Entry> = entries_of(observations, join);
         if cells.is_empty() && !observations.is_empty() {
             // Meters that keep something alone have one counter a cycle, of nothing.
@@ -205,27 +227,35 @@ pub fn read_archive(bytes: &[u8], catalogue: &Catalogue) -> Result<Vec<FoldCount
             counters.push(FoldCounter { series: series.clone(), meter, bucket, value, records, observations });
         }
     }
-    Ok(counters)
+}
+
+/// Each series once, in order.
+fn join_all<'s>(
+    series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
+    catalogue: &Catalogue,
+) -> Result<Vec<ArchivedCounters>, String> {
+    let mut parts = series.map(|own| unpack(own, catalogue)).collect::<Result<Vec<_>, _>>()?;
+    // Stable: the parts of a series are joined in the order in which they came.
+    parts.sort_by(|one, other| one.key.cmp(&other.key));
+    let mut all: Vec<ArchivedCounters> = Vec::with_capacity(parts.len());
+    for next in parts {
+        match all.last_mut().filter(|last| last.key == next.key) {
+            Some(last) => join(last, next, catalogue)?,
+            None => all.push(next),
+        }
+    }
+    Ok(all)
 }
 
 /// Archives of one cycle, their bytes one behind the other, together with what came late, as one archive.
-pub(super) fn with_late(
+pub(in crate::machine) fn with_late(
     bytes: &[u8],
     late: &[wire_state::ArchivedSeries],
     catalogue: &Catalogue,
 ) -> Result<wire_state::Archive, String> {
     let mut whole = decode(bytes)?;
-    let mut all: BTreeMap<SeriesKey, ArchivedCounters> = BTreeMap::new();
-    for series in whole.series.iter().chain(late) {
-        let next = unpack(series, catalogue)?;
-        match all.entry(next.key.clone()) {
-            std::collections::btree_map::Entry::Vacant(vacant) => {
-                vacant.insert(next);
-            }
-            std::collections::btree_map::Entry::Occupied(mut vacant) => join(vacant.get_mut(), next, catalogue)?,
-        }
-    }
-    let series = all.values().map(|series| {
+    let all = join_all(whole.series.iter().chain(late), catalogue)?;
+    let series = all.iter().map(|series| {
         let cells: Vec<_> = series.cells.iter().map(|(bucket, cell)| (*bucket, *cell)).collect();
         pack(&series.key, catalogue.meter(series.meter).id.as_str(), &cells, &series.observations)
     });

@@ -23,6 +23,9 @@ pub struct ContentId {
     pub hash: Hash,
 }
 
+/// Reads a page of history or a stored body from this node's disk, if it is there.
+pub type PageReader<'a> = &'a dyn Fn(&ContentId) -> Option<Vec<u8>>;
+
 impl ContentId {
     /// Bytes of an id.
     pub const BYTES: usize = 38;

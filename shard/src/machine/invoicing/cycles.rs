@@ -8,7 +8,9 @@ use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::BillingRunResult;
-use crate::billing::invoicing::cycle::{CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase};
+use crate::billing::invoicing::cycle::{
+    CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase, Posting,
+};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::books::ledger::Reversal;
 use crate::contract::balance::BalanceKey;
@@ -147,18 +149,22 @@ fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBi
         }
     };
     let new = |(bill, payable): (&IssuedBill, &Money)| {
-        (bill.clone(), *payable, refunds.map(Reversal::Bill).or_else(|| given_back(billed, &bill.payer)))
+        (
+            bill.clone(),
+            *payable,
+            refunds.map(Reversal::Bill).or_else(|| given_back(billed.cycle, &billed.postings, &bill.payer)),
+        )
     };
     let bills = bills.iter().zip(&billed.payables).map(new).collect();
     Some(NewBills { root, cycle: billed.cycle, kind, inputs, bills })
 }
 
 /// The other cycles of whose charges a payer's new bill gives something back.
-fn given_back(billed: &BilledRoot, payer: &AccountId) -> Option<Reversal> {
-    let lowered = billed.postings.iter().filter(|own| own.amount < Money::ZERO).map(|own| &own.balance);
+pub(in crate::machine) fn given_back(billed: CycleId, postings: &[Posting], payer: &AccountId) -> Option<Reversal> {
+    let lowered = postings.iter().filter(|own| own.amount < Money::ZERO).map(|own| &own.balance);
     let of_payer = lowered.filter(|key| key.payer.as_ref().is_none_or(|own| own == payer));
     let cycles: BTreeSet<CycleId> =
-        of_payer.filter_map(BalanceKey::charged_in).filter(|cycle| *cycle != billed.cycle).collect();
+        of_payer.filter_map(BalanceKey::charged_in).filter(|cycle| *cycle != billed).collect();
     (!cycles.is_empty()).then(|| Reversal::Cycles(cycles.into_iter().collect()))
 }
 
@@ -189,7 +195,7 @@ pub(in crate::machine) fn forget_counters(live: &mut LiveSlot, root: u32, cycle:
             let meter = &meters[usize::from(series.metrics[series.rows[number as usize].metric as usize].meter)];
             if meter.is_carried() {
                 let account = &series.members[member as usize].account;
-                let entry = roots[root].exception().and_then(|row| row.hierarchy.account(account));
+                let entry = roots[root].own_hierarchy().and_then(|tree| tree.account(account));
                 let calendar = roots[root].calendar();
                 let since =
                     entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(calendar.instants(cycle).until));

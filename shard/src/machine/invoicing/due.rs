@@ -17,6 +17,8 @@ use crate::placement::{SLOTS, slot_of};
 pub enum DueStep {
     /// Its grace is over and nobody has to be asked.
     Cut,
+    /// The same, of an imported customer that becomes plain again first and is then cut with its slot.
+    Compact,
     /// Cut, or in a billing run since an entry: fold and agree.
     Bill { run: Option<u64> },
     /// Bills are made outside the close: start a billing run.
@@ -53,6 +55,7 @@ struct Look {
     max: usize,
     /// Bills that an earlier look has listed, too.
     with_folding: bool,
+    machine: u32,
 }
 
 impl RootRow {
@@ -113,7 +116,7 @@ impl LiveSlot {
     /// Adds what is due of the hierarchies from number `from` up to `until`, `max` at most; the number behind the last
     /// that was looked at.
     fn due(&mut self, (from, until): (u32, u32), look: Look, due: &mut Vec<Due>) -> u32 {
-        let Look { now, max, with_folding } = look;
+        let Look { now, max, with_folding, machine } = look;
         let is_listed = |time: Timestamp| time <= now || with_folding && time == FOLDING;
         let (data, known) = (&self.data, &mut self.due);
         for (&root, time) in known.times.range_mut(from..until).filter(|(_, time)| is_listed(**time)) {
@@ -133,6 +136,8 @@ impl LiveSlot {
                 *time = row.next_due(now);
                 continue;
             };
+            let step =
+                if step == DueStep::Cut && data.can_compact(row, cycle, machine) { DueStep::Compact } else { step };
             if matches!(step, DueStep::Bill { .. }) {
                 (*time, known.has_folds) = (FOLDING, true);
             }
@@ -148,13 +153,13 @@ impl State {
     /// What is due at a time, `max` steps at most. The next look goes on behind the last of them, so that what takes
     /// long holds up nothing else. Slots that leave are left to their next owner.
     pub fn due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
-        self.list_due(Look { now, max, with_folding: true })
+        self.list_due(Look { now, max, with_folding: true, machine: self.machine })
     }
 
     /// The same without the bills that were listed before, unless their hierarchy has changed since or was given to
     /// [`State::look_again`]. So a look costs nothing for the folds that still run.
     pub fn newly_due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
-        self.list_due(Look { now, max, with_folding: false })
+        self.list_due(Look { now, max, with_folding: false, machine: self.machine })
     }
 
     /// Has the next look list what is due for a hierarchy. One that is not here is passed over.

@@ -37,6 +37,13 @@ pub struct FoldCounter {
     pub observations: Vec<Entry>,
 }
 
+impl FoldCounter {
+    pub fn borrowed(&self) -> Counter<'_> {
+        let FoldCounter { series, meter, bucket, value, records, observations } = self;
+        Counter { series, meter: *meter, bucket: *bucket, value: *value, records: *records, observations }
+    }
+}
+
 /// Everything that a fold of one cycle needs, owned.
 #[derive(Clone, Debug)]
 pub struct FoldSource {
@@ -76,18 +83,7 @@ impl FoldSource {
             machine: self.machine,
             catalogue: &self.catalogue,
             contract: self.contract.as_ref().map(|contract| &*contract.contract),
-            counters: self
-                .counters
-                .iter()
-                .map(|counter| Counter {
-                    series: &counter.series,
-                    meter: counter.meter,
-                    bucket: counter.bucket,
-                    value: counter.value,
-                    records: counter.records,
-                    observations: &counter.observations,
-                })
-                .collect(),
+            counters: self.counters.iter().map(FoldCounter::borrowed).collect(),
             balances: self.balances.clone(),
             drawn_later: self.drawn_later.clone(),
             year_terms: &self.year_terms,

@@ -10,7 +10,7 @@ use prost::Message;
 use super::archive::archive;
 use super::fold_source::NoSource;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, BadId, Currency, Slot};
+use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{Cycles, Phase};
@@ -28,7 +28,7 @@ use crate::machine::encoding::wire_state;
 use crate::machine::plain::plain_page::{PlainRow, unreadable};
 use crate::machine::plain::plain_root::PLAIN_RECORD;
 use crate::machine::query::View;
-use crate::machine::state::{Blobs, RootRow, SlotData, State};
+use crate::machine::state::{Blobs, LiveSlot, RootRow, SlotData, State};
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
 pub(in crate::machine) const PAGE_BYTES: usize = 256 << 10;
@@ -42,7 +42,7 @@ impl HistoryPage {
         wire_pages::HistoryPage::decode(bytes).map(HistoryPage).map_err(unreadable)
     }
 
-    /// The cycle of a hierarchy, where this page has it.
+    /// The cycle of a hierarchy, where this page has it. It lacks a correction that a newer page holds.
     ///
     /// # Errors
     /// The catalogue of a plain bill is not here, or this program cannot read the page or write that bill.
@@ -51,6 +51,28 @@ impl HistoryPage {
             return Ok(Some(StoredCycle { record: own.record.clone(), contents: Vec::new() }));
         }
         self.0.plain.as_ref().map_or(Ok(None), |plain| plain.cycle_of(root.as_str(), blobs))
+    }
+
+    /// Whether the page has a correction of a plain customer.
+    pub fn corrects(&self, root: &AccountId) -> bool {
+        self.0.corrections.iter().any(|own| own.root == root.as_str())
+    }
+
+    /// The same as [`HistoryPage::cycle_of`], with the correction in a `newer` page of the cycle. A cycle has one such
+    /// correction at most.
+    ///
+    /// # Errors
+    /// As [`HistoryPage::cycle_of`].
+    pub fn corrected_cycle_of(
+        &self,
+        root: &AccountId,
+        newer: Option<&HistoryPage>,
+        blobs: &dyn Blobs,
+    ) -> Result<Option<StoredCycle>, NoSource> {
+        let Some(mut stored) = self.cycle_of(root, blobs)? else { return Ok(None) };
+        let correction = newer.and_then(|page| page.0.corrections.iter().find(|own| own.root == root.as_str()));
+        correction.map(|own| own.add_to(&mut stored, blobs)).transpose()?;
+        Ok(Some(stored))
     }
 
     /// The root of each hierarchy here, with the number of bills of its close.
@@ -81,14 +103,13 @@ impl HistoryPage {
         let Some(page) = &self.0.plain else { return Ok(Vec::new()) };
         let dues = dues.iter().flat_map(|(count, due)| std::iter::repeat_n(*due, *count as usize));
         let event = |(row, due): (PlainRow<'_>, _)| {
-            let currency = row.root.cut.and_then(|at| page.currencies.get(at)).map_or("", String::as_str);
-            let (currency, payer) = (Currency::new(currency)?, Some(AccountId::new(row.root.name)?));
+            let (currency, payer) = (page.currency_of(&row)?, Some(AccountId::new(row.root.name).map_err(unreadable)?));
             let (number, kind) = (u64::from(row.root.bills) + 1, Kind::Anniversary.name().into());
             let kind = EventKind::BillIssued { number, cycle, kind, payable: row.payable, currency, due };
             Ok(Event { at: Timestamp(page.issued_at), customer: payer.clone(), payer, kind })
         };
         let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some());
-        rows.zip(dues).map(event).collect::<Result<_, BadId>>().map_err(unreadable)
+        rows.zip(dues).map(event).collect()
     }
 
     /// The bills and archives that lie beside it.
@@ -98,6 +119,7 @@ impl HistoryPage {
         for own in &self.0.records {
             contents.extend(read_record(&own.record)?.contents_of(cycle));
         }
+        contents.extend(self.0.corrections.iter().filter_map(|own| Hash::try_from(&own.body[..]).ok()));
         Ok(contents)
     }
 
@@ -155,6 +177,37 @@ pub(in crate::machine) fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effec
     hash
 }
 
+/// Moves the oldest cycle in memory of some hierarchies into one page, as many as fit.
+pub(in crate::machine) fn store_records(
+    live: &mut LiveSlot,
+    cycle: CycleId,
+    roots: Vec<u32>,
+    effects: &mut Vec<Effect>,
+) {
+    let (mut records, mut bytes, mut late) = (Vec::new(), 0, live.data.series_with_late_usage(cycle));
+    let slot = live.data.slot;
+    for number in roots {
+        let root = live.data.roots[number].name().clone();
+        live.due.changed(number);
+
+        // All late usage of the cycle is billed by now, so it leaves too.
+        let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
+        let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
+        Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
+            record.cut[0].late_archives.extend(late);
+            let record = cycles_to_wire(&record).encode_to_vec();
+            let hash = *blake3::hash(&record).as_bytes();
+            bytes += record.len();
+            records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
+            hash
+        });
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    add_page(&mut live.data, cycle, wire_pages::HistoryPage { records, ..Default::default() }, effects);
+}
+
 impl State {
     /// Moves a cycle out of memory, of as many hierarchies of the slot as may store it and fit one page.
     pub(in crate::machine) fn store_cycle(
@@ -175,27 +228,7 @@ impl State {
         }
 
         live.thaw();
-        let (mut records, mut bytes, mut late) = (Vec::new(), 0, live.data.series_with_late_usage(cycle));
-        for number in storable {
-            let root = live.data.roots[number].name().clone();
-            live.due.changed(number);
-
-            // All late usage of the cycle is billed by now, so it leaves too.
-            let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
-            let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
-            Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
-                record.cut[0].late_archives.extend(late);
-                let record = cycles_to_wire(&record).encode_to_vec();
-                let hash = *blake3::hash(&record).as_bytes();
-                bytes += record.len();
-                records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
-                hash
-            });
-            if bytes >= PAGE_BYTES {
-                break;
-            }
-        }
-        add_page(&mut live.data, cycle, wire_pages::HistoryPage { records, ..Default::default() }, effects);
+        store_records(live, cycle, storable, effects);
         Ok(Done::Changed)
     }
 
@@ -226,10 +259,14 @@ fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
         Refusal::new(Reason::VersionConflict, "another cycle was archived while this cycle was being loaded; try again")
     };
     let carried = cycles.carried.as_ref().ok_or_else(conflict)?;
-    if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) {
+    let record = read_record(bytes);
+    // A row with a correction is named by that bill, since the machine never had the record.
+    let correction = record.as_ref().ok().and_then(|own| Some(own.off_cycle.last()?.bills.last()?.hash));
+    if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) && correction != Some(carried.latest)
+    {
         return Err(conflict());
     }
-    let record = read_record(bytes)?;
+    let record = record?;
     let is_newest =
         matches!(&record.cut[..], [cut] if cut.cycle.next() == carried.until && cut.phase != Phase::Closing);
     if !is_newest || record.open != carried.until {
@@ -255,7 +292,11 @@ impl SlotData {
         by_root
     }
 
-    fn take_late_usage(&mut self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+    pub(in crate::machine) fn take_late_usage(
+        &mut self,
+        series: Vec<u32>,
+        cycle: CycleId,
+    ) -> Vec<wire_state::ArchivedSeries> {
         let packed = self.late_of(series.clone(), cycle);
         for number in series {
             self.counters.late.forget(number, cycle.ordinal());

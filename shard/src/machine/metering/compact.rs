@@ -17,6 +17,9 @@ pub(in crate::machine) fn compact_if_idle(live: &mut LiveSlot, root: u32, genera
     if (data.roots[root].series() as usize) < IDLE_MIN {
         return false;
     }
+    if (data.roots[root].series() as usize) < IDLE_MIN {
+        return false;
+    }
     let members = || data.series.members_from(data.roots[root].newest());
     let idle =
         members().flat_map(|member| data.series.series_of(member)).filter(|number| may_leave(data, *number)).count();

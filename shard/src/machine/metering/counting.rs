@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::record::{Record, check_kind, note};
 use super::target::Target;
+use super::window::Window;
 use crate::base::calendar::Calendar;
 use crate::base::money::print_scaled;
 use crate::base::refusal::{Reason, Refusal};
@@ -34,17 +35,13 @@ pub(super) struct CountResult {
     pub cycle: u32,
 }
 
-/// Counts a record. `running`: ordinal of the cycle that the shard's time lies in.
-pub(in crate::machine) fn count(
-    live: &mut LiveSlot,
-    record: &Record<'_>,
-    running: u32,
-) -> Result<CountResult, Refusal> {
+/// Counts a record.
+pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -> Result<CountResult, Refusal> {
     check_times(record.start, record.end)?;
     let target = record.owner(live)?;
     let own = &live.data.meters[usize::from(record.target.meter)];
     if let Some(end) = record.end.filter(|end| own.spreads && *end > record.start) {
-        return count_spread(live, record, end, running);
+        return count_spread(live, record, end, window);
     }
     let data = &live.data;
     let root = target.root(data);
@@ -52,7 +49,7 @@ pub(in crate::machine) fn count(
     let local = record.local(calendar)?;
     let ordinal = local.cycle;
     let meter = &data.meters[usize::from(target.meter)];
-    let late = is_late(&data.roots[root], ordinal, record.start, running)?;
+    let late = is_late(&data.roots[root], ordinal, record.start, window.running)?;
     check_since(meter, ordinal)?;
 
     // What the record adds, and what it leaves beside a sum.
@@ -126,13 +123,10 @@ pub(in crate::machine) fn count(
         let table = if late { &mut data.counters.late_observations } else { &mut data.counters.observations };
         table.put(key(number, noted_under, at), observation, join);
     }
-    if late {
-        let cycles = Arc::make_mut(&mut live.row_mut(root).cycles);
-        if carried {
-            cycles.note_late_from(record.start)
-        } else {
-            cycles.note_late(cycles.calendar.cycle_of(local.start))
-        }
+    if carried {
+        Arc::make_mut(&mut live.row_mut(root).cycles).note_late_from(record.start);
+    } else if late {
+        live.note_late(root, live.data.roots[root].calendar().cycle_of(local.start), window.machine);
     }
     let series = if target.member == record.target.member { number } else { record.target.number.unwrap_or(u32::MAX) };
     Ok(CountResult { late, series, cycle: ordinal.max(record.cycle) })
@@ -267,7 +261,7 @@ fn count_spread(
     live: &mut LiveSlot,
     record: &Record<'_>,
     end: Timestamp,
-    running: u32,
+    window: &Window,
 ) -> Result<CountResult, Refusal> {
     let meter = live.data.meters[usize::from(record.target.meter)].clone();
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
@@ -293,7 +287,7 @@ fn count_spread(
         let root = &live.data.roots[target.root(&live.data)];
         let local = root.calendar().local(part.at).min(Timestamp(Timestamp::END.0 - 1));
         let cycle = root.calendar().cycle_of(local);
-        let late = is_late(root, cycle.ordinal(), part.at, running)?;
+        let late = is_late(root, cycle.ordinal(), part.at, window.running)?;
         check_since(&meter, cycle.ordinal())?;
         let address =
             CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, local, root.calendar()), late };
@@ -326,8 +320,7 @@ fn count_spread(
         }
         address.count(&mut live.data, number, sum);
         if address.late {
-            let root = share.target.root(&live.data);
-            Arc::make_mut(&mut live.row_mut(root).cycles).note_late(share.cycle);
+            live.note_late(share.target.root(&live.data), share.cycle, window.machine);
         }
     }
     let cycle = shares.keys().map(|(_, address)| address.cycle).fold(record.cycle, u32::max);
@@ -345,7 +338,7 @@ fn moves(live: &LiveSlot, target: &Target) -> Vec<Timestamp> {
     let mut moves = Vec::new();
     for namesake in data.series.namesakes(newest) {
         let root = data.series.members[namesake as usize].root;
-        let account = data.roots[root].exception().and_then(|row| row.hierarchy.account(&member.account));
+        let account = data.roots[root].own_hierarchy().and_then(|tree| tree.account(&member.account));
         let periods = account.and_then(|account| account.periods()).unwrap_or(&[]);
         moves.extend(periods.iter().flat_map(|period| [period.from, period.until]));
     }

@@ -46,7 +46,7 @@ fn first_use(data: &SlotData, number: usize, keeper: &Bookkeeper<'_>, steps: &mu
     let (member, dimensions) = (&table.members[row.member as usize], &table.metrics[row.metric as usize].dimensions);
     let root = &data.roots[member.root];
     let age = keeper.catalogue(data, member.root)?.terms.first()?.first_use?;
-    let joined = root.exception().and_then(|own| own.hierarchy.account(&member.account));
+    let joined = root.own_hierarchy().and_then(|tree| tree.account(&member.account));
     let since = joined.map_or(root.since(), |own| own.latest_since(keeper.now).max(root.since()));
     if keeper.now.0.saturating_sub(since.0) < i64::from(age.0) * DAY {
         return None;

@@ -46,7 +46,7 @@ impl State {
             Err(refusal) => return BatchVerdict { refused: Some(refusal), slot_epoch, segments: Vec::new() },
         };
         let mut verdict = BatchVerdict { refused: None, slot_epoch, segments: Vec::new() };
-        let mut window = Window::new(self.stamp);
+        let mut window = Window::new(self.stamp, self.machine);
         let (mut writer, mut steps, mut defined) = (None, FIRST_USE_STEPS, Vec::new());
         for (at, segment) in (0..).zip(&batch.segments).filter(|(at, _)| notes.includes(*at)) {
             if (at as usize).is_multiple_of(SEGMENTS_TOGETHER) && segment.generation == 0 && segment.ids.is_some() {
@@ -322,7 +322,7 @@ impl<'a> SegmentCounter<'a> {
 
     /// Counts a record with every check, and learns the number of its series.
     pub(super) fn count(&mut self, at: usize, record: &Record<'_>) -> Result<Verdict, Refusal> {
-        let counted = count(self.live, record, self.window.running)?;
+        let counted = count(self.live, record, self.window)?;
         self.newest = self.newest.max(counted.cycle);
         if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)
             && let Ok(target) = &mut self.defined[index as usize]

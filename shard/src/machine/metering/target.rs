@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::account::directory::belongs_to;
+use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
-use crate::machine::state::{CatalogueVersion, LiveSlot, MeterRow, RootRow, SlotData};
+use crate::machine::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
 use crate::pricing::catalogue::{Catalogue, MeterError};
 use crate::usage::counter::Meta;
 use crate::usage::record::check_dimensions;
@@ -92,8 +93,8 @@ impl Target {
 
         let newest = data.series.member_of(index, member.account.as_str());
         let is_member = |number: &u32| {
-            let is_in = |row: &RootRow| row.hierarchy.account(&member.account).is_some_and(|own| own.is_member_at(at));
-            data.roots[data.series.members[*number as usize].root].exception().is_none_or(is_in)
+            let is_in = |tree: &Arc<Hierarchy>| tree.account(&member.account).is_some_and(|own| own.is_member_at(at));
+            data.roots[data.series.members[*number as usize].root].own_hierarchy().is_none_or(is_in)
         };
         let Some(owner) = data.series.namesakes(newest).find(is_member) else {
             let detail = format!("account '{}' is not in any hierarchy of this slot at {at}", member.account);

@@ -12,11 +12,13 @@ pub(super) struct Window {
     pub ordinal: u32,
     /// Of the cycle that the shard's time lies in.
     pub running: u32,
+    /// The version of the machine that counts the batch.
+    pub machine: u32,
 }
 
 impl Window {
-    pub fn new(stamp: Timestamp) -> Window {
-        let mut window = Window::default();
+    pub fn new(stamp: Timestamp, machine: u32) -> Window {
+        let mut window = Window { machine, ..Window::default() };
         window.running = window.ordinal_of(stamp);
         window
     }

@@ -1,34 +1,31 @@
 //! The close of plain customers, a slot at a time: one entry cuts them, every replica folds them, and one entry issues
-//! their bills and moves the cycle into pages of history. The fold is in [`super::plain_fold`]. A customer whose
-//! bill is not plain, or who becomes an exception meanwhile, is billed by itself as in
+//! their bills and moves the cycle into pages of history. The fold is in [`super::plain_fold`]. A customer that
+//! the fold leaves out, or who becomes an exception meanwhile, is billed by itself as in
 //! [`crate::machine::invoicing::cycles`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::plain_page::RowWriter;
-use super::plain_root::{PlainCut, PlainRoot};
+use super::plain_issue::Issuer;
+use super::plain_root::{GENERAL_MACHINE, PlainCut};
 use crate::account::document::{Close, Grace};
 use crate::base::hash::Hash;
-use crate::base::id::{Currency, Slot};
+use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{CutRequest, Cycles, IssuedBill, bill_hash};
+use crate::billing::invoicing::cycle::{CutRequest, Cycles};
 use crate::books::storage::slot_books::PlainItems;
 use crate::machine::command::{Done, Effect, PlainBill};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::customers::roots::Cohort;
-use crate::machine::encoding::wire_pages::HistoryPage;
-use crate::machine::invoicing::cycles::forget_counters;
-use crate::machine::invoicing::history::{PAGE_BYTES, add_page};
-use crate::machine::metering::compact::compact_if_idle;
-use crate::machine::receivables::bookkeeping::{Bookkeeper, NewPlainBill};
+use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{SlotData, State, governing};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::counter::lane_of;
 
-/// Customers of one cut: their bills are one entry of 350 kB, which is applied in some 15 milliseconds.
+/// Customers of one cut under machine version 1: their bills are one entry of 350 kB.
 pub const PLAIN_CUT_MAX: usize = 8_192;
+
+/// The same from version 2 on. With the most postings that each may have, their bills still fit one entry.
+pub const GENERAL_CUT_MAX: usize = 2_048;
 
 /// The next step for the plain customers of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +52,7 @@ pub struct PlainStanding {
 }
 
 impl State {
-    /// Cuts a cycle for the plain customers of a slot whose oldest open one it is, [`PLAIN_CUT_MAX`] at most.
+    /// Cuts a cycle for the plain customers of a slot whose oldest open one it is, [`GENERAL_CUT_MAX`] at most.
     pub(in crate::machine) fn cut_plain(
         &mut self,
         slot: Slot,
@@ -83,7 +80,8 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let due = live.data.roots.plain().filter(|(_, plain)| cohorts.binary_search(&Cohort::of(plain)).is_ok());
-        let due: Vec<u32> = due.take(PLAIN_CUT_MAX).map(|(number, _)| number).collect();
+        let most = if machine >= GENERAL_MACHINE { GENERAL_CUT_MAX } else { PLAIN_CUT_MAX };
+        let due: Vec<u32> = due.take(most).map(|(number, _)| number).collect();
 
         // Customers on the same catalogue version share what the cut fixes.
         live.thaw();
@@ -94,7 +92,7 @@ impl State {
                 let version = governing(versions, &plain.name, cycle).unwrap_or(&versions[0]);
                 let (catalogue_version, catalogue_hash) = (version.version, version.hash);
                 let new = || Arc::new(PlainCut { index, at, machine, catalogue_version, catalogue_hash });
-                plain.cut = Some(cuts.entry(catalogue_hash).or_insert_with(new).clone());
+                plain.set_cut(cuts.entry(catalogue_hash).or_insert_with(new).clone());
                 live.opens[number as usize] = plain.open().ordinal();
             });
         }
@@ -125,47 +123,28 @@ impl State {
         live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
         forget_taken_bills(&mut live.data);
         live.data.touch_plain(cycle);
-        let of_cut = live.data.roots.plain().filter(|(_, plain)| plain.cut.is_some()).map(|(number, _)| number);
+
+        // Under machine version 1, a bill without an archive is kept as sums, so its counters must be nothing else.
         let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
-        let (mut page, mut new_bills, mut issued) = (RowWriter::new(self.stamp), Vec::new(), 0);
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: self.stamp, cluster: 0 };
-        for number in of_cut.collect::<Vec<u32>>() {
-            // A bill without an archive is kept as its counters, so these must fit a row.
+        let of_cut = live.data.roots.plain().filter_map(|(number, plain)| {
+            let is_general = plain.cut.as_ref()?.machine >= GENERAL_MACHINE;
             while bills.next_if(|bill| bill.number < number).is_some() {}
-            let plain = live.data.roots[number].plain().expect("it was plain just before");
-            let fits = |bill: &&PlainBill| bill.archive.is_some() || live.data.month_sums(plain, &mut sums);
-            let Some(bill) = bills.next_if(|bill| bill.number == number).filter(fits) else {
-                let root = live.row_mut(number).hierarchy.root.clone();
-                effects.push(Effect::CycleCut { slot, root, cycle });
-                continue;
-            };
-            let catalogue = plain.cut.as_ref().and_then(|cut| self.compiled.get(&cut.catalogue_hash));
-            let Catalogue { currency, payment_days, .. } = **catalogue.expect("every version in use was loaded");
-            if bill.body.is_some() {
-                let contract = plain.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| cycle < end));
-                let payment_days = contract.and_then(|own| own.payment_days).unwrap_or(payment_days);
-                let (root, number, payable) = (number, plain.bills + 1, bill.payable);
-                new_bills.push(NewPlainBill { root, number, payable, currency, payment_days });
-            }
-            page.add(&live.data, plain, (bill, currency), if bill.archive.is_none() { &sums } else { &[] });
+            let fits = |own: &&PlainBill| is_general || own.archive.is_some() || live.data.month_sums(plain, &mut sums);
+            Some((number, bills.next_if(|bill| bill.number == number).filter(fits)))
+        });
+        let of_cut: Vec<(u32, Option<&PlainBill>)> = of_cut.collect();
+        let issued = of_cut.iter().filter(|(_, bill)| bill.is_some_and(|bill| bill.body.is_some())).count();
+        *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued as u64;
 
-            // The cycle leaves memory.
-            live.data.roots.change_plain(number, |plain| issue(plain, bill, currency, self.stamp));
-            issued += u64::from(bill.body.is_some());
-            let lane = &mut live.data.counters.lanes[lane_of(cycle.ordinal())];
-            match bill.archive {
-                None => sums.iter().for_each(|sum| lane.forget(sum.series)),
-                Some(_) => forget_counters(live, number, cycle),
-            }
-
-            // A table that was compacted numbers its metrics anew.
-            if compact_if_idle(live, number, generation) || page.len() >= PAGE_BYTES {
-                let full = (std::mem::replace(&mut page, RowWriter::new(self.stamp)), std::mem::take(&mut new_bills));
-                write_page(full, &mut live.data, (cycle, &keeper), effects);
+        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: self.stamp, cluster: 0 };
+        let mut issuer = Issuer::new((live, keeper), cycle, (self.index, generation), effects);
+        for (number, bill) in of_cut {
+            match bill {
+                Some(bill) => issuer.issue(bill),
+                None => issuer.leave_out(number),
             }
         }
-        write_page((page, new_bills), &mut live.data, (cycle, &keeper), effects);
-        *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued;
+        issuer.end_page();
         effects.push(Effect::PlainBilled { slot });
         Ok(Done::Changed)
     }
@@ -185,28 +164,6 @@ impl State {
             Some(PlainDue { slot: data.slot, cycle, cut, customers })
         };
         slots.filter_map(step).collect()
-    }
-}
-
-/// Ends the cut cycle of a customer, and makes its bill the last of its chain.
-fn issue(plain: &mut PlainRoot, bill: &PlainBill, currency: Currency, issued_at: Timestamp) {
-    (plain.until, plain.cut) = (plain.until.next(), None);
-    let Some(body_hash) = bill.body else { return };
-    plain.bills += 1;
-    let (payer, number, previous) = (plain.name.clone(), plain.bills.into(), plain.last_bill);
-    plain.last_bill = bill_hash(&IssuedBill { payer, currency, body_hash, number, issued_at, previous, hash: [0; 32] });
-}
-
-/// Ends a page, and books its bills.
-fn write_page(
-    (rows, bills): (RowWriter, Vec<NewPlainBill>),
-    data: &mut SlotData,
-    (cycle, keeper): (CycleId, &Bookkeeper<'_>),
-    effects: &mut Vec<Effect>,
-) {
-    if let Some(plain) = rows.finish() {
-        let page = add_page(data, cycle, HistoryPage { plain: Some(plain), ..HistoryPage::default() }, effects);
-        keeper.book_plain(data, (cycle, page), &bills);
     }
 }
 

@@ -1,37 +1,41 @@
 //! The rows of plain customers in a page of history. A row is the customer as its cycle was cut, the hash and the
 //! payable of its bill, and its counters. So the page is record, bill and archive at once, in some 130 bytes instead of
-//! 3,000: a reader writes them again from the row, and checks the body against its hash.
+//! 3,000: a reader folds the row again, and checks the body against its hash.
 //!
-//! A bill of the general fold is stored beside the page like any other, and its row names its archive instead.
+//! Some bills are stored beside the page like any other, and their rows name an archive instead of counters.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
 
-use super::plain_fold::{CutWriter, MonthSum};
-use super::plain_root::{PlainRoot, Profiles};
+use super::plain_extras::unpack_carried;
+use super::plain_rating::Rater;
+use super::plain_root::{GENERAL_MACHINE, PlainCut, PlainRoot, Profile, Profiles};
+use super::v1;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::codec::body_hash;
-use crate::billing::invoicing::cycle::{BillHash, CycleBills};
-use crate::billing::plain::plain_bill::PlainBytes;
+use crate::base::time::Timestamp;
+use crate::billing::body::bill::postings;
+use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Posting};
 use crate::machine::command::{PlainBill, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
-use crate::machine::encoding::snapshot_rows::{dimensions_from_wire, dimensions_to_wire};
-use crate::machine::encoding::wire_pages::PlainPage;
+use crate::machine::encoding::snapshot_rows::{cell_to_wire, dimensions_to_wire, observation_to_wire};
+use crate::machine::encoding::wire;
+use crate::machine::encoding::wire_pages::{PlainPage, RowDetails};
 use crate::machine::encoding::wire_plain::{PackedRoot, RootPacker};
-use crate::machine::encoding::wire_state::Metric;
-use crate::machine::invoicing::archive::{archive, month_series};
+use crate::machine::encoding::wire_state::{ArchivedSeries, Metric, Observation};
+use crate::machine::encoding::wire_values::{hash, posting_from_wire, posting_to_wire};
+use crate::machine::invoicing::archive::{archive, read_series, sort_series};
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::state::{Blobs, SlotData};
-use crate::usage::series::{Dimensions, SeriesKey};
+use crate::usage::counter::SideCell;
+use crate::usage::observation::ObservationKey;
 
 /// The rows of a page that is being filled.
 pub(super) struct RowWriter {
@@ -40,6 +44,7 @@ pub(super) struct RowWriter {
     /// The page's number of each metric, by that of the slot. Looked up, never iterated.
     metrics: HashMap<u32, u32, FixedState>,
     row: Vec<u8>,
+    cells: Vec<(Option<u16>, SideCell)>,
     /// Of the metrics' names.
     bytes: usize,
 }
@@ -47,12 +52,19 @@ pub(super) struct RowWriter {
 impl RowWriter {
     pub fn new(issued_at: Timestamp) -> RowWriter {
         let page = PlainPage { issued_at: issued_at.0, ..PlainPage::default() };
-        RowWriter { page, roots: RootPacker::default(), metrics: HashMap::default(), row: Vec::new(), bytes: 0 }
+        let (roots, metrics, row, cells) = Default::default();
+        RowWriter { page, roots, metrics, row, cells, bytes: 0 }
     }
 
-    /// Adds a customer whose cycle is cut. `sums` are its counters, where its bill has no archive.
-    pub fn add(&mut self, data: &SlotData, plain: &PlainRoot, bill: (&PlainBill, Currency), sums: &[MonthSum]) {
-        let ((bill, currency), row, page) = (bill, &mut self.row, &mut self.page);
+    /// Adds a customer whose cycle is cut. `currency` is its catalogue's, and `corrected` the correction of the cycle
+    /// before that was issued with the bill.
+    pub fn add(
+        &mut self,
+        (data, plain): (&SlotData, &PlainRoot),
+        (bill, currency): (&PlainBill, Currency),
+        corrected: Option<&IssuedBill>,
+    ) {
+        let (row, page) = (&mut self.row, &mut self.page);
         row.clear();
         self.roots.pack(&mut page.terms, plain, row);
         if page.currencies.len() < page.terms.cuts.len() {
@@ -62,18 +74,53 @@ impl RowWriter {
         row.signed(bill.payable.0);
         row.bytes(hash_bytes(&bill.archive));
 
-        for MonthSum { metric, counted: (value, records), .. } in sums {
-            row.number(*self.metrics.entry(*metric).or_insert_with(|| {
-                let (meter, dimensions) = data.metric(*metric);
-                let own = Metric { meter: meter.to_owned(), dimensions: dimensions_to_wire(dimensions) };
-                self.bytes += own.encoded_len();
-                page.metrics.push(own);
-                page.metrics.len() as u32 - 1
-            }));
-            row.signed(*value);
-            row.number(*records);
+        let is_general = plain.cut.as_ref().is_some_and(|cut| cut.machine >= GENERAL_MACHINE);
+        match is_general && (plain.extras.is_some() || bill.details.is_some()) {
+            true => row.bytes(&details_of(plain, bill, corrected).encode_to_vec()),
+            false => row.extend(is_general.then_some(0)),
         }
-        page.rows.bytes(row);
+        if bill.archive.is_none() {
+            data.series_of_plain(plain).for_each(|series| self.add_series(data, series, plain, is_general));
+        }
+        self.page.rows.bytes(&self.row);
+    }
+
+    /// A series is its metric and then a month's sum. From machine version 2 on, the lowest bit of the metric says that
+    /// cells and observations follow instead.
+    fn add_series(&mut self, data: &SlotData, series: u32, plain: &PlainRoot, is_general: bool) {
+        let (row, ordinal) = (&mut self.row, plain.until.ordinal());
+        self.cells.clear();
+        self.cells.extend(data.cells(series, ordinal));
+        let join = data.meter_of(series).join();
+        let observations = join.map(|join| data.observations_of(series, ordinal, join)).unwrap_or_default();
+        if self.cells.is_empty() && observations.is_empty() {
+            return;
+        }
+
+        let metric = data.series.rows[series as usize].metric;
+        let metric = *self.metrics.entry(metric).or_insert_with(|| {
+            let (meter, dimensions) = data.metric(metric);
+            let own = Metric { meter: meter.to_owned(), dimensions: dimensions_to_wire(dimensions) };
+            self.bytes += own.encoded_len();
+            self.page.metrics.push(own);
+            self.page.metrics.len() as u32 - 1
+        });
+        if let ([(None, sum)], true) = (&self.cells[..], observations.is_empty()) {
+            row.number(metric << u32::from(is_general));
+            row.signed(sum.value);
+            return row.number(sum.records);
+        }
+        row.number(metric << 1 | 1);
+        row.number(self.cells.len() as u64);
+        for (bucket, cell) in &self.cells {
+            row.number(bucket.map_or(0, |bucket| u32::from(bucket) + 1));
+            row.signed(cell.value);
+            row.number(cell.records);
+        }
+        row.number(observations.len() as u64);
+        for (at, own) in &observations {
+            row.bytes(&observation_to_wire(&ObservationKey { number: 0, cycle: 0, at: *at }, own).encode_to_vec());
+        }
     }
 
     /// About how many bytes it has.
@@ -87,31 +134,46 @@ impl RowWriter {
     }
 }
 
-/// One row, read.
+fn details_of(plain: &PlainRoot, bill: &PlainBill, corrected: Option<&IssuedBill>) -> RowDetails {
+    let wire = |postings: &[Posting]| postings.iter().map(posting_to_wire).collect();
+    let contract = plain.own_contract_at(plain.until);
+    RowDetails {
+        currency: bill.currency().map(|own| own.to_string()).unwrap_or_default(),
+        carried: plain.packed_carried().to_vec(),
+        postings: if bill.archive.is_some() { wire(bill.postings()) } else { Vec::new() },
+        contract_version: contract.map(|own| own.map_or(0, |own| own.version)),
+        contract_hash: contract.flatten().map(|own| own.hash.to_vec()).unwrap_or_default(),
+        correction: corrected.map(|bill| bill.hash.to_vec()).unwrap_or_default(),
+        correction_postings: bill
+            .correction()
+            .filter(|_| corrected.is_some())
+            .map_or(Vec::new(), |own| wire(&own.postings)),
+    }
+}
+
+/// One row, of which only the beginning is read.
 pub(in crate::machine) struct PlainRow<'a> {
     pub root: PackedRoot<'a>,
     pub body: Option<Hash>,
     pub payable: Money,
     pub archive: Option<Hash>,
+    is_general: bool,
+    details: RowDetails,
     counters: Unpacker<'a>,
 }
 
-impl<'a> PlainRow<'a> {
-    fn read(mut row: Unpacker<'a>) -> Result<PlainRow<'a>, &'static str> {
-        let (root, body, payable) = (PackedRoot::read(&mut row)?, row.hash()?, Money(row.signed()?));
-        Ok(PlainRow { root, body, payable, archive: row.hash()?, counters: row })
-    }
-
-    fn sums(&self, metrics: usize) -> Result<Vec<MonthSum>, &'static str> {
-        let (mut sums, mut counters) = (Vec::new(), self.counters);
-        while !counters.is_empty() {
-            let metric = Some(counters.number()?)
-                .filter(|own| (*own as usize) < metrics)
-                .ok_or("a usage counter refers to a missing meter")?;
-            sums.push(MonthSum { series: 0, metric, counted: (counters.signed()?, counters.number()?) });
-        }
-        Ok(sums)
-    }
+/// One row, with all that is needed to fold it again.
+pub(super) struct ClosedRow {
+    /// The customer as its cycle was cut.
+    pub plain: PlainRoot,
+    pub body: Option<Hash>,
+    pub issued_at: Timestamp,
+    /// In the order of an archive.
+    pub series: Vec<ArchivedSeries>,
+    pub payable: Money,
+    currency: Currency,
+    archive: Option<Hash>,
+    details: RowDetails,
 }
 
 impl PlainPage {
@@ -120,69 +182,159 @@ impl PlainPage {
         std::iter::from_fn(move || (!rows.is_empty()).then(|| rows.bytes().map(Unpacker)))
     }
 
+    /// The rows with their customers, up to the first that is damaged. A row begins with its name.
+    pub(super) fn named_rows(&self) -> impl Iterator<Item = (&str, Unpacker<'_>)> {
+        self.packed_rows().map_while(|row| row.and_then(|row| Ok(({ row }.text()?, row))).ok())
+    }
+
     pub(in crate::machine) fn all_rows(&self) -> Result<Vec<PlainRow<'_>>, Refusal> {
-        self.packed_rows().map(|row| PlainRow::read(row?)).collect::<Result<_, _>>().map_err(unreadable)
+        self.packed_rows().map(|row| self.row(row?)).collect::<Result<_, _>>().map_err(unreadable)
+    }
+
+    pub(super) fn row<'a>(&self, mut row: Unpacker<'a>) -> Result<PlainRow<'a>, &'static str> {
+        let (root, body, payable) = (PackedRoot::read(&mut row)?, row.hash()?, Money(row.signed()?));
+        let cut = root.cut.and_then(|at| self.terms.cuts.get(at)).ok_or("a customer's row has no cycle cutoff")?;
+        let (archive, is_general) = (row.hash()?, cut.machine >= GENERAL_MACHINE);
+        let details = RowDetails::decode(if is_general { row.bytes()? } else { &[] });
+        let details = details.map_err(|_| "the details of a customer's row are damaged")?;
+        Ok(PlainRow { root, body, payable, archive, is_general, details, counters: row })
+    }
+
+    /// The currency of a row's bill.
+    pub(in crate::machine) fn currency_of(&self, row: &PlainRow<'_>) -> Result<Currency, Refusal> {
+        let of_cut = row.root.cut.and_then(|at| self.currencies.get(at)).map_or("", String::as_str);
+        let own = row.details.currency.as_str();
+        Currency::new(if own.is_empty() { of_cut } else { own }).map_err(unreadable)
+    }
+
+    /// Reads a row. A caller who knows the customer's `profile` saves compiling it.
+    pub(super) fn closed_row(&self, row: Unpacker<'_>, profile: Option<&Arc<Profile>>) -> Result<ClosedRow, Refusal> {
+        let row = self.row(row).map_err(unreadable)?;
+        let read = || self.terms.profile(row.root.profile, &mut Profiles::default());
+        let profile = profile.cloned().map_or_else(read, Ok).map_err(unreadable)?;
+        let cut = row.root.cut.map(|at| self.terms.cut(at)).transpose().map_err(unreadable)?;
+        let mut plain = row.root.unpack(profile, cut).map_err(unreadable)?;
+        if !row.details.carried.is_empty() {
+            unpack_carried(&row.details.carried, plain.until).map_err(unreadable)?;
+            plain.change_extras(|extras| extras.carried = row.details.carried.as_slice().into());
+        }
+        let (series, currency) = (self.series_of(&row).map_err(unreadable)?, self.currency_of(&row)?);
+        let PlainRow { body, payable, archive, details, .. } = row;
+        Ok(ClosedRow { plain, body, issued_at: Timestamp(self.issued_at), series, payable, currency, archive, details })
+    }
+
+    fn series_of(&self, row: &PlainRow<'_>) -> Result<Vec<ArchivedSeries>, &'static str> {
+        let (mut all, mut packed) = (Vec::new(), row.counters);
+        let cell = |bucket: u32, packed: &mut Unpacker<'_>| -> Result<_, &'static str> {
+            let bucket = bucket.checked_sub(1).map(u16::try_from).transpose().map_err(|_| "a bucket is too large")?;
+            Ok(cell_to_wire(bucket, &SideCell { value: packed.signed()?, records: packed.number()? }))
+        };
+        while !packed.is_empty() {
+            let head: usize = packed.number()?;
+            let (metric, is_sum) = if row.is_general { (head >> 1, head & 1 == 0) } else { (head, true) };
+            let metric = self.metrics.get(metric).ok_or("a usage counter refers to a missing meter")?;
+            let (account, dimensions) = (row.root.name.to_owned(), Some(metric.dimensions.clone()));
+            let series =
+                all.push_mut(ArchivedSeries { account, dimensions, meter: metric.meter.clone(), ..Default::default() });
+            if is_sum {
+                series.cells.push(cell(0, &mut packed)?);
+                continue;
+            }
+            for _ in 0..packed.number::<u32>()? {
+                series.cells.push(cell(packed.number()?, &mut packed)?);
+            }
+            for _ in 0..packed.number::<u32>()? {
+                series
+                    .observations
+                    .push(Observation::decode(packed.bytes()?).map_err(|_| "an observation is damaged")?);
+            }
+        }
+        sort_series(&mut all);
+        Ok(all)
     }
 
     /// The cycle of a customer, if it has a row here.
     pub(in crate::machine) fn cycle_of(&self, root: &str, blobs: &dyn Blobs) -> Result<Option<StoredCycle>, NoSource> {
-        // A row begins with its name.
         let is_other = |row: &Result<Unpacker<'_>, _>| row.is_ok_and(|mut row| row.bytes() != Ok(root.as_bytes()));
         let Some(row) = self.packed_rows().find(|row| !is_other(row)) else { return Ok(None) };
-        let row = row.and_then(PlainRow::read).map_err(unreadable)?;
-        let profile = self.terms.profile(row.root.profile, &mut Profiles::default()).map_err(unreadable)?;
-        let at = row.root.cut.ok_or_else(|| unreadable("a customer's row has no cycle cutoff"))?;
-        let plain = row.root.unpack(profile, Some(self.terms.cut(at).map_err(unreadable)?)).map_err(unreadable)?;
-        let currency = Currency::new(self.currencies.get(at).map_or("", String::as_str)).map_err(unreadable)?;
-        let contents = if row.archive.is_some() { Vec::new() } else { self.contents_of(&plain, &row, blobs)? };
-
-        // The record is what an exception would have stored.
-        let archive = row.archive.unwrap_or_else(|| *blake3::hash(&contents[0]).as_bytes());
-        let body = row.body.map(|body_hash| BillHash { payer: plain.name.clone(), currency, body_hash });
-        let (mut cycles, mut record) = (plain.cycles(), Vec::new());
-        let billed = CycleBills { cycle: plain.until, bills: body.as_slice(), postings: &[], archive };
-        cycles.billed(&billed, Timestamp(self.issued_at))?;
-        cycles.store_oldest(|own| {
-            record = cycles_to_wire(&own).encode_to_vec();
-            Hash::default()
-        });
-        Ok(Some(StoredCycle { record, contents }))
-    }
-
-    /// The archive of a row, then its body if it has one.
-    fn contents_of(&self, plain: &PlainRoot, row: &PlainRow<'_>, blobs: &dyn Blobs) -> Result<Vec<Vec<u8>>, NoSource> {
-        let (cycle, cut) = (plain.until, plain.cut.as_ref().expect("a row has its cut"));
-        let mut sums = row.sums(self.metrics.len()).map_err(unreadable)?;
-        let of_sum = |sum: &MonthSum| (sum.metric, dimensions_from_wire(&self.metrics[sum.metric as usize].dimensions));
-        let dimensions: BTreeMap<u32, Arc<Dimensions>> =
-            sums.iter().map(of_sum).map(|(number, own)| (number, Arc::new(own))).collect();
-        let metric = |number: u32| (self.metrics[number as usize].meter.as_str(), &dimensions[&number]);
-
-        sums.sort_by_key(|sum| metric(sum.metric).1);
-        let series = sums.iter().map(|sum| {
-            let (meter, dimensions) = metric(sum.metric);
-            month_series(&SeriesKey { account: plain.name.clone(), dimensions: dimensions.clone() }, meter, sum.counted)
-        });
-        let mut contents = vec![archive(&plain.name, cycle, series.collect()).encode_to_vec()];
-        let Some(hash) = row.body else { return Ok(contents) };
-
-        let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
-        let mut writer = CutWriter::new(catalogue, cycle, cut.machine);
-        let body = writer.write(plain, &sums, metric).and_then(|body| body.bytes).map(PlainBytes::to_vec);
-        let body = body.filter(|own| body_hash(own) == hash);
-        contents.push(body.ok_or_else(|| differs(plain, cycle, row.payable, &hash))?);
-        Ok(contents)
+        self.closed_row(row.map_err(unreadable)?, None)?.stored(blobs).map(Some)
     }
 }
 
-fn differs(plain: &PlainRoot, cycle: CycleId, payable: Money, hash: &Hash) -> Refusal {
-    let detail = format!(
-        "this version of Reckoner cannot reproduce the issued bill of customer '{}' for cycle {cycle} (amount payable \
-         {payable}, hash {}); read the bill with the version that issued it",
-        plain.name,
-        hex(hash)
-    );
-    Refusal::new(Reason::InvalidDocument, detail)
+impl ClosedRow {
+    pub fn cut(&self) -> &PlainCut {
+        self.plain.cut.as_ref().expect("a row has its cut")
+    }
+
+    /// Whether the general fold makes its bill from the row alone.
+    pub fn is_folded_again(&self) -> bool {
+        self.archive.is_none() && self.cut().machine >= GENERAL_MACHINE
+    }
+
+    /// The record that an exception would have stored.
+    pub fn record(&self, postings: &[Posting], archive: Hash) -> Result<Cycles, Refusal> {
+        let (mut cycles, details, mut record) = (self.plain.cycles(), &self.details, None);
+        if let Some(version) = details.contract_version {
+            let contract = (version > 0).then(|| hash(&details.contract_hash)).transpose().map_err(unreadable)?;
+            let inputs = &mut cycles.cut[0].inputs;
+            *inputs = Arc::new(Inputs { contract: contract.map(|hash| (version, hash)), ..Inputs::clone(inputs) });
+        }
+        if let Some(carried) = cycles.carried.as_mut().filter(|_| !details.correction.is_empty()) {
+            let (latest, postings) =
+                (hash(&details.correction).map_err(unreadable)?, read(&details.correction_postings)?);
+            Arc::make_mut(carried).add_correction(latest, &postings, self.issued_at);
+        }
+        let (payer, currency) = (self.plain.name.clone(), self.currency);
+        let bill = self.body.map(|body_hash| BillHash { payer, currency, body_hash });
+        cycles.billed(
+            &CycleBills { cycle: self.plain.until, bills: bill.as_slice(), postings, archive },
+            self.issued_at,
+        )?;
+        cycles.store_oldest(|own| {
+            record = Some(own);
+            Hash::default()
+        });
+        Ok(record.expect("storing makes a record"))
+    }
+
+    /// The record with the archive and the body, unless those lie beside the page.
+    pub(super) fn stored(self, blobs: &dyn Blobs) -> Result<StoredCycle, NoSource> {
+        let (plain, cut) = (&self.plain, self.cut());
+        let (mut contents, mut posted) = (Vec::new(), read(&self.details.postings)?);
+        if self.archive.is_none() {
+            contents.push(archive(&plain.name, plain.until, self.series.clone()).encode_to_vec());
+        }
+        if let Some(hash) = self.body.filter(|_| self.archive.is_none()) {
+            let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
+            let body = if self.is_folded_again() {
+                let counters = read_series(self.series.iter(), &catalogue).map_err(unreadable)?;
+                let bodies = Rater::default().bills((plain, &catalogue), &counters, None, blobs)?;
+                posted = postings(&bodies);
+                bodies.first().map(encode)
+            } else {
+                v1::body_of(plain, catalogue, &self.series)
+            };
+            contents.push(body.filter(|own| body_hash(own) == hash).ok_or_else(|| self.differs(&hash))?);
+        }
+        let archive = self.archive.unwrap_or_else(|| *blake3::hash(&contents[0]).as_bytes());
+        Ok(StoredCycle { record: cycles_to_wire(&self.record(&posted, archive)?).encode_to_vec(), contents })
+    }
+
+    fn differs(&self, hash: &Hash) -> Refusal {
+        let detail = format!(
+            "this version of Reckoner cannot reproduce the issued bill of customer '{}' for cycle {} (amount payable \
+             {}, hash {}); read the bill with the version that issued it",
+            self.plain.name,
+            self.plain.until,
+            self.payable,
+            hex(hash)
+        );
+        Refusal::new(Reason::InvalidDocument, detail)
+    }
+}
+
+fn read(postings: &[wire::Posting]) -> Result<Vec<Posting>, Refusal> {
+    postings.iter().map(posting_from_wire).collect::<Result<_, _>>().map_err(unreadable)
 }
 
 pub(in crate::machine) fn unreadable(why: impl std::fmt::Display) -> Refusal {

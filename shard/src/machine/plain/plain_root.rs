@@ -1,22 +1,26 @@
-//! A plain customer: one account, on terms that it shares with many. It is a row of 96 bytes, from which its
-//! hierarchy, its contract and its cycles follow. All its issued cycles are in pages of history.
+//! A plain customer: one payer, on terms that it shares with many. It is a row of 104 bytes, from which its hierarchy,
+//! its contract and its cycles follow. All its issued cycles are in pages of history. Balances and documents of its own
+//! are in [`super::plain_extras`].
 //!
-//! Its first special fact makes it an exception with a [`RootRow`], for good. Readers cannot tell the two apart.
+//! A command that changes it makes it an exception with a [`RootRow`], until its next close (`plain_return.rs`).
+//! Readers cannot tell the two apart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub(in crate::machine) use super::plain_extras::PLAIN_RECORD;
+use super::plain_extras::{OwnDocuments, PlainExtras, unpack_carried};
 use crate::account::document::{Close, Grace};
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Phase};
+use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::standard::StandardContract;
 use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow};
 
-/// In place of the hash of a record that a close by slot stored. A cycle has one such record, so its month names it.
-pub(in crate::machine) const PLAIN_RECORD: Hash = [0; 32];
+/// From this machine version on, the general fold closes plain customers, and they can have [`PlainExtras`].
+pub const GENERAL_MACHINE: u32 = 2;
 
 /// The terms that plain customers share.
 #[derive(Debug, PartialEq, Eq)]
@@ -98,6 +102,7 @@ pub struct PlainRoot {
     /// As in [`RootRow`].
     pub series: u32,
     pub newest: u32,
+    pub extras: Option<Arc<PlainExtras>>,
 }
 
 impl PlainRoot {
@@ -112,9 +117,64 @@ impl PlainRoot {
 
     pub fn hierarchy(&self) -> Hierarchy {
         let Profile { catalogue, close, grace, .. } = &*self.profile;
-        Hierarchy::single(&self.name, catalogue, self.first, *close, *grace)
+        let single = || Hierarchy::single(&self.name, catalogue, self.first, *close, *grace);
+        self.own_hierarchy().map_or_else(single, |own| Hierarchy::clone(own))
     }
 
+    pub fn documents(&self) -> Option<&OwnDocuments> {
+        self.extras.as_ref()?.documents.as_deref()
+    }
+
+    /// Cuts its oldest open cycle. Late usage of the cycle before is then due for its correction.
+    pub(super) fn set_cut(&mut self, cut: Arc<PlainCut>) {
+        self.cut = Some(cut);
+        if self.late() > 0 {
+            self.change_extras(|extras| extras.late_due = std::mem::take(&mut extras.late));
+        }
+    }
+
+    pub(super) fn late(&self) -> u64 {
+        self.extras.as_ref().map_or(0, |extras| extras.late)
+    }
+
+    pub(super) fn late_due(&self) -> u64 {
+        self.extras.as_ref().map_or(0, |extras| extras.late_due)
+    }
+
+    pub(super) fn packed_carried(&self) -> &[u8] {
+        self.extras.as_ref().map_or(&[], |extras| &extras.carried)
+    }
+
+    /// The balances before its oldest cycle that is not issued.
+    pub(super) fn carried(&self) -> CarryForward {
+        unpack_carried(self.packed_carried(), self.until).expect("it was checked when it was stored or read")
+    }
+
+    /// Changes its extras, and drops them if nothing is left.
+    pub(in crate::machine) fn change_extras<T>(&mut self, change: impl FnOnce(&mut PlainExtras) -> T) -> T {
+        let result = change(Arc::make_mut(self.extras.get_or_insert_default()));
+        self.extras.take_if(|extras| **extras == PlainExtras::default());
+        result
+    }
+
+    /// `None` where it has one account.
+    pub fn own_hierarchy(&self) -> Option<&Arc<Hierarchy>> {
+        self.documents()?.hierarchy.as_ref()
+    }
+
+    /// Whether its bills depend on more than its profile.
+    pub(super) fn has_own_terms(&self) -> bool {
+        self.documents().is_some_and(|own| own.hierarchy.is_some() || !own.contracts.is_empty())
+    }
+
+    /// `Some` where a contract version of its own has replaced the standard one by that cycle. That version may have
+    /// ended, which leaves the cycle without a contract.
+    pub(super) fn own_contract_at(&self, cycle: CycleId) -> Option<Option<&ContractVersion>> {
+        let latest = self.documents()?.contracts.iter().rfind(|version| version.effective <= cycle)?;
+        Some(latest.until.is_none_or(|until| cycle < until).then_some(latest))
+    }
+
+    /// Its standard contract, filled in.
     pub fn contract(&self) -> Option<ContractVersion> {
         let standard = self.profile.contract.as_ref()?;
         let document = standard.filled(&self.name, self.since());
@@ -135,35 +195,45 @@ impl PlainRoot {
 
     /// The customer in full.
     pub fn row(&self) -> RootRow {
-        let contract = self.contract();
+        let (contract, documents) = (self.contract(), self.documents());
+        let later = documents.into_iter().flat_map(|own| own.contracts.iter().cloned());
         RootRow {
-            hierarchy: Arc::new(self.hierarchy()),
-            document: NO_DOCUMENT,
+            hierarchy: self.own_hierarchy().cloned().unwrap_or_else(|| Arc::new(self.hierarchy())),
+            document: documents.map_or(NO_DOCUMENT, |own| own.document),
             catalogue: self.catalogue,
             cycles: Arc::new(self.cycles_under(contract.as_ref())),
-            contracts: Arc::new(contract.into_iter().collect()),
-            jobs: Arc::default(),
+            contracts: Arc::new(contract.into_iter().chain(later).collect()),
+            jobs: documents.map(|own| own.jobs.clone()).unwrap_or_default(),
             series: self.series,
             newest: self.newest,
             halted: None,
             plain_until: self.until,
+            is_imported: documents.is_some(),
         }
     }
 
+    /// `contract` is the standard one.
     fn cycles_under(&self, contract: Option<&ContractVersion>) -> Cycles {
-        let (cycle, latest) = (self.until, PLAIN_RECORD);
+        let cycle = self.until;
         let mut cycles = Cycles { open: self.open(), ..Cycles::new(self.first) };
         if cycle > self.first {
-            let (balances, ladder_postings) = Default::default();
-            let carried = CarryForward { until: cycle, latest, balances, ladder_postings, posted_at: None };
+            let carried = self.carried();
+            cycles.balances = carried.balances.clone();
+            cycles.balances.retain(|_, amount| !amount.is_zero());
             cycles.carried = Some(Arc::new(carried));
+        }
+        if let Some(extras) = &self.extras {
+            let late = [(self.open().previous(), extras.late, false), (cycle.previous(), extras.late_due, true)];
+            let late = late.into_iter().filter(|(_, records, _)| *records > 0);
+            cycles.late.extend(late.map(|(cycle, records, due)| (cycle, Late { records, due })));
         }
         if self.bills > 0 {
             cycles.chains.insert(self.name.clone(), Chain { count: self.bills.into(), last: self.last_bill });
         }
 
         let Some(cut) = &self.cut else { return cycles };
-        let contract = contract.filter(|own| own.until.is_none_or(|until| cycle < until));
+        let standard = || contract.filter(|own| own.until.is_none_or(|until| cycle < until));
+        let contract = self.own_contract_at(cycle).unwrap_or_else(standard);
         cycles.cut = vec![CutCycle {
             cycle,
             index: cut.index,

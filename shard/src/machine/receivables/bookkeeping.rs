@@ -31,7 +31,7 @@ use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::history::{emit, payments_page};
-use crate::machine::state::{Blobs, CatalogueVersion, SlotData, State, governing, unknown_root};
+use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, SlotData, State, governing, unknown_root};
 use crate::pricing::catalogue::Catalogue;
 
 /// Payers of one look, which takes about a millisecond.
@@ -63,6 +63,7 @@ pub(in crate::machine) struct NewPlainBill {
     pub payable: Money,
     pub currency: Currency,
     pub payment_days: u32,
+    pub reverses: Option<Reversal>,
 }
 
 /// All that the books read of a contract.
@@ -193,7 +194,7 @@ impl Bookkeeper<'_> {
         let (mut dues, mut with_books) = (Vec::<(u32, Option<Day>)>::new(), Vec::new());
         let mut ranges: Vec<PlainItems> = Vec::new();
         let (this_cycle, mut shared, mut catalogue, mut decimals) = (self.now.cycle(), None, None, 0);
-        for NewPlainBill { root, number, payable, currency, payment_days } in bills {
+        for NewPlainBill { root, number, payable, currency, payment_days, reverses } in bills {
             // Nearly every bill has the terms and the currency of the one before.
             let version = self.version(data, *root, this_cycle);
             if shared.replace((version, currency)) != Some((version, currency)) {
@@ -207,10 +208,11 @@ impl Bookkeeper<'_> {
                 None => dues.push((1, due)),
             }
 
-            let Some(due) = due.filter(|_| !payable.is_zero()) else { continue };
-            let Some(minor) = PlainItems::minor(*payable, decimals).filter(|_| data.books.payer(&key).is_none()) else {
-                let (number, payable, currency) = ((*number).into(), *payable, *currency);
-                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses: None }));
+            let Some(due) = due.filter(|_| !payable.is_zero() || reverses.is_some()) else { continue };
+            let needs_no_books = |_: &i64| reverses.is_none() && data.books.payer(&key).is_none();
+            let Some(minor) = PlainItems::minor(*payable, decimals).filter(needs_no_books) else {
+                let (number, payable, currency, reverses) = ((*number).into(), *payable, *currency, reverses.clone());
+                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses }));
                 continue;
             };
             let look_at = catalogue.as_deref().and_then(|own| first_step_at(own, due));
@@ -405,10 +407,18 @@ pub(super) fn check_payer(data: &SlotData, key: &PayerKey) -> Result<(), Refusal
 }
 
 fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument> {
-    let contracts = &data.roots.row(root).contracts;
+    let contracts = &data.roots[root].row().contracts;
     let contract = contracts.iter().find(|own| inputs.contract.is_some_and(|(_, hash)| hash == own.hash));
-    let parties = contract.and_then(|own| serde_json::from_slice::<ContractParties>(&own.document).ok());
-    parties.map(|own| own.bill_to).unwrap_or_default()
+    contract.map(parties_in).unwrap_or_default()
+}
+
+fn parties_in(contract: &ContractVersion) -> Vec<BillToDocument> {
+    serde_json::from_slice::<ContractParties>(&contract.document).map(|own| own.bill_to).unwrap_or_default()
+}
+
+/// The days to pay that a contract gives a payer.
+pub(in crate::machine) fn payment_days_in(contract: &ContractVersion, payer: &AccountId) -> Option<u32> {
+    BillToDocument::of(&parties_in(contract), payer)?.payment_days
 }
 
 /// The payer that has a payment, or else the one with the account that a bank file names for it.

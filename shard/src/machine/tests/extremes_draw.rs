@@ -327,10 +327,11 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
             customers: (0..3).map(|_| (account(&draw.name()), draw.of(&[0, 1, 1, 18, 31, u8::MAX]))).collect(),
             ..enrolment(&[], None)
         }),
+        21 if draw.one_in(2) => Command::Compact { slot: slot_of(&draw.name()), cycle },
         21 => Command::CutPlain { slot: slot_of(&draw.name()), cycle, manual: draw.one_in(2) },
         22 => {
             let (number, archive) = (draw.of(&[0, 1, u32::MAX]), Some(draw.hash()).filter(|_| draw.one_in(2)));
-            let bill = PlainBill { number, body: Some(draw.hash()), payable: Money(i128::MIN), archive };
+            let bill = PlainBill { number, body: Some(draw.hash()), payable: Money(i128::MIN), archive, details: None };
             Command::BilledPlain {
                 slot: slot_of(&draw.name()),
                 cycle,

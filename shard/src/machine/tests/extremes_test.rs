@@ -235,6 +235,7 @@ impl World {
         vec![match &due.step {
             DueStep::Cut => Command::Cut { root, cycle, manual: false },
             DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause: cause.clone() },
+            DueStep::Compact => Command::Compact { slot: due.slot, cycle },
             DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
             DueStep::Recall => self.shard.recall_newest(&root),
             DueStep::Bill { .. } => match self.billed(view, &root, cycle) {

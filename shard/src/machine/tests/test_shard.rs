@@ -216,8 +216,9 @@ impl TestShard {
     /// A hierarchy's cycle from its newest page.
     pub fn stored(&mut self, root: &AccountId, cycle: CycleId) -> StoredCycle {
         let pages = self.state.view().pages_of(cycle).into_iter().rev();
-        let mut pages = pages.map(|page| HistoryPage::read(self.content(&page.hash)).unwrap());
-        pages.find_map(|page| page.cycle_of(root, &self.blobs).unwrap()).unwrap()
+        let pages: Vec<HistoryPage> = pages.map(|page| HistoryPage::read(self.content(&page.hash)).unwrap()).collect();
+        let newer = |at: usize| pages[..at].iter().find(|page| page.corrects(root));
+        (0..pages.len()).find_map(|at| pages[at].corrected_cycle_of(root, newer(at), &self.blobs).unwrap()).unwrap()
     }
 
     pub fn apply(&mut self, entry: Vec<u8>) -> Outcome {

@@ -1,6 +1,6 @@
-//! The plain writer: the bill of a customer with one account on simple terms, some twenty times faster than
-//! [`crate::billing::fold::fold`] and `encode` make the same bytes. It has no rule of its own. Ladders, fees, shares
-//! and rounding are the general fold's functions; it only leaves out what one account never needs.
+//! The plain writer of machine version 1: the bill of a customer with one account on simple terms, in the same bytes as
+//! [`crate::billing::fold::fold`] and `encode` make. It has no rule of its own. Ladders, fees, shares and rounding are
+//! the general fold's functions; it only leaves out what one account never needs.
 //!
 //! Which terms it takes is in `plain_terms.rs`, its items are in `plain_items.rs`, and its bytes in `plain_codec.rs`.
 //! Pages of history keep such a bill as its counters, so what this writes for a version of the machine must never

@@ -1,0 +1,159 @@
+//! Runs the general fold for plain customers. Everything that depends only on the catalogue, the standard contract, the
+//! start day and the cycle is prepared once. The close, its corrections and the reader of a page all come here.
+
+use std::collections::BTreeMap;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
+use super::plain_root::PlainRoot;
+use crate::base::hash::Hash;
+use crate::base::id::AccountId;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
+use crate::billing::body::bill::BillBody;
+use crate::billing::input::FoldInput;
+use crate::billing::invoicing::cycle::{CarryForward, Cycles};
+use crate::billing::invoicing::difference::{after, further, is_issued};
+use crate::billing::invoicing::kind::Kind;
+use crate::billing::prepared::PreparedTerms;
+use crate::contract::balance::BalanceKey;
+use crate::contract::document::ANY_CUSTOMER;
+use crate::contract::standard::StartDates;
+use crate::contract::terms::Contract;
+use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
+use crate::machine::state::Blobs;
+use crate::pricing::catalogue::Catalogue;
+
+/// Prepared terms that are kept, about 3 kB each: ten years of start days on three contracts.
+const PREPARED_MAX: usize = 11_000;
+
+/// The catalogue version, the cycle, the profile, and the start as far as the contract depends on it.
+type TermsKey = (Hash, CycleId, Hash, CycleId, u8);
+
+/// Its tables are only looked up, and no bill depends on what they hold.
+#[derive(Default)]
+pub(super) struct Rater {
+    /// `None`: the contract names the customer in a place that cannot be renamed, so each customer compiles its own.
+    terms: HashMap<TermsKey, Option<Box<PreparedTerms>>, FixedState>,
+    dates: HashMap<Timestamp, StartDates, FixedState>,
+    /// The current customer's contract; kept for its memory.
+    contract: Vec<u8>,
+}
+
+/// The inputs of a correction besides the counters.
+pub(super) struct CorrectionBasis<'a> {
+    pub earlier: &'a [BillBody],
+    /// The customer's cycles, with the corrected one and all later ones in memory.
+    pub cycles: &'a Cycles,
+    pub drawn_later: BTreeMap<BalanceKey, Money>,
+}
+
+impl Rater {
+    /// The bills of the cut cycle of a customer without documents of its own: of the close, or of a correction.
+    ///
+    /// # Errors
+    /// A catalogue is missing, or the fold fails.
+    pub fn bills(
+        &mut self,
+        (plain, catalogue): (&PlainRoot, &Catalogue),
+        counters: &[FoldCounter],
+        basis: Option<CorrectionBasis<'_>>,
+        blobs: &dyn Blobs,
+    ) -> Result<Vec<BillBody>, NoSource> {
+        let (cycle, cut) = (plain.until, plain.cut.as_ref().expect("a fold takes customers that are cut"));
+        let kind = if basis.is_some() { Kind::Correction } else { Kind::Anniversary };
+        let (earlier, balances, drawn_later, year_terms) = match basis {
+            Some(CorrectionBasis { earlier, cycles, drawn_later }) => {
+                (earlier, cycles.balances_before(cycle), drawn_later, year_terms(cycles, cycle, blobs)?)
+            }
+            None => {
+                let CarryForward { balances, ladder_postings, .. } = plain.carried();
+                let terms = (!ladder_postings.is_empty()).then(|| year_terms(&plain.cycles(), cycle, blobs));
+                (&[][..], balances, BTreeMap::new(), terms.transpose()?.unwrap_or_default())
+            }
+        };
+        let mut unshared = None;
+        let terms = match self.shared_terms(plain, catalogue)? {
+            Some(terms) => terms,
+            None => unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain)?, catalogue, cycle)),
+        };
+
+        let input = FoldInput {
+            hierarchy: &terms.hierarchy,
+            cycle,
+            machine: cut.machine,
+            catalogue,
+            contract: terms.contract.as_ref(),
+            counters: counters.iter().map(FoldCounter::borrowed).collect(),
+            balances,
+            drawn_later,
+            year_terms: &year_terms,
+            drawn: BTreeMap::new(),
+            interim: false,
+            until: Timestamp(i64::MAX),
+            without_history: false,
+            own_shortfalls: kind.has_shortfalls(),
+            settled: BTreeMap::new(),
+        };
+        let input = after(input, earlier);
+        let bodies = terms.fold(&input).and_then(|bodies| further(&input, bodies, earlier));
+        let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
+        bodies.retain(is_issued);
+        Ok(bodies)
+    }
+
+    /// The prepared terms, assigned to the customer.
+    fn shared_terms(&mut self, plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<&PreparedTerms>, Refusal> {
+        let (standard, since) = (plain.profile.contract.as_ref(), plain.since());
+        let day = if standard.is_some_and(|own| own.has_start_day()) { plain.day } else { 1 };
+        let key = (catalogue.hash, plain.until, plain.profile.hash, plain.first, day);
+        if self.terms.len() >= PREPARED_MAX {
+            self.terms.clear();
+        }
+        let terms = match self.terms.entry(key) {
+            hashbrown::hash_map::Entry::Occupied(known) => known.into_mut(),
+            hashbrown::hash_map::Entry::Vacant(new) => new.insert(prepare(plain, catalogue)?),
+        };
+        let Some(terms) = terms else { return Ok(None) };
+
+        let hash = standard.map_or([0; 32], |standard| {
+            let dates = self.dates.entry(since).or_insert_with(|| StartDates::of(since));
+            standard.fill(&plain.name, dates, &mut self.contract);
+            *blake3::hash(&self.contract).as_bytes()
+        });
+        terms.assign(&plain.name, hash);
+        Ok(Some(terms))
+    }
+}
+
+/// Prepares the terms under the placeholder, which no clause can name by chance.
+fn prepare(plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<Box<PreparedTerms>>, Refusal> {
+    let named = |name: &str| PlainRoot { name: AccountId::new(name).expect("it is a name"), ..plain.clone() };
+    let anybody = named(ANY_CUSTOMER);
+    let contract = compile(&anybody)?;
+    if plain.profile.contract.as_ref().is_some_and(|own| own.names_payer)
+        && let Some((mut renamed, other)) = contract.clone().zip(compile(&named("$other"))?)
+    {
+        let clauses = renamed.clauses_paid_by_root();
+        renamed.assign(&other.root, other.hash, &clauses);
+        if renamed != other {
+            return Ok(None);
+        }
+    }
+    Ok(Some(Box::new(PreparedTerms::new(anybody.hierarchy(), contract, catalogue, plain.until))))
+}
+
+fn compile(plain: &PlainRoot) -> Result<Option<Contract>, Refusal> {
+    plain.contract().map(|own| own.compile()).transpose()
+}
+
+fn year_terms(cycles: &Cycles, cycle: CycleId, blobs: &dyn Blobs) -> Result<Vec<YearTerms>, NoSource> {
+    let terms = |BilledTerms { first, inputs, brought }: BilledTerms<'_>| {
+        let catalogue = blobs.catalogue(&inputs.catalogue_hash).ok_or(NoSource::BlobMissing(inputs.catalogue_hash))?;
+        Ok(YearTerms { first, catalogue, brought })
+    };
+    cycles.billed_terms(cycle).into_iter().map(terms).collect()
+}

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 13] = [
     "subscriptions.proto",
     "reports.proto",
     "bills.proto",
+    "summaries.proto",
     "catalogue.proto",
     "documents.proto",
     "cluster.proto",

@@ -6,6 +6,7 @@ mod ask;
 mod calls;
 mod events;
 mod payments;
+mod reports;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use reckoner_shard::placement::slot_of;
 use tokio::time::Instant;
 use tonic::{Request, Streaming};
 
+pub use self::reports::ReportParts;
 use crate::directory::Directory;
 use crate::error::Error;
 use crate::grpc::stub;

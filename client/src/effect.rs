@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::id::{AccountId, BadId};
+use reckoner_shard::base::id::{AccountId, BadId, CatalogueName};
 use reckoner_shard::base::money::{BadNumber, Money};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, Line, Source};
@@ -101,22 +101,15 @@ pub fn bundle_of(
 impl Proposal {
     /// Whether any of its documents is of a customer, or of the catalogue that it has.
     pub fn concerns(&self, customer: &str, catalogue: &str) -> bool {
-        self.catalogues.iter().any(|own| own.name.as_str() == catalogue)
-            || self.hierarchies.iter().any(|own| own.root.as_str() == customer)
-            || self.contracts.iter().any(|own| own.root.as_str() == customer)
+        self.catalogues.iter().any(|own| own.name.as_str() == catalogue) || self.has_documents_of(customer)
     }
 
     /// For each payer and currency, what the counters of a bundle come to by its own documents and by these. A document
     /// that begins later is taken as if it began with the cycle: that is the question.
     pub fn effect(&self, bundle: &Bundle) -> Result<Vec<EffectRow>, Error> {
         let (customer, cycle) = (&bundle.customer, bundle.cycle);
-        let is_its = |own: &&CatalogueDocument| own.name == bundle.catalogue.name && !own.not_for.contains(customer);
-        let catalogue = self.catalogues.iter().filter(is_its).max_by_key(|own| own.effective);
-        let catalogue = catalogue.map(|own| CatalogueDocument {
-            effective: own.effective.min(cycle),
-            plans: with_new_terms(&own.plans, &bundle.catalogue.plans),
-            ..own.clone()
-        });
+        let catalogue =
+            self.catalogue_for(customer, &bundle.catalogue.name).map(|own| as_of(own, &bundle.catalogue, cycle));
         let contract = self.contracts.iter().filter(|own| own.root == *customer).max_by_key(|own| own.effective);
         let contract = contract.map(|own| {
             let (effective, starts) = (own.effective.min(cycle), own.starts.map(|starts| starts.min(cycle)));
@@ -129,31 +122,52 @@ impl Proposal {
             catalogue: catalogue.as_ref().unwrap_or(&bundle.catalogue),
             contract: contract.as_ref().or(bundle.contract.as_ref()),
         })?;
-
-        let mut pairs: BTreeMap<_, [&[BillBody]; 2]> = BTreeMap::new();
-        for (side, bodies) in [&before, &after].into_iter().enumerate() {
-            for body in bodies {
-                pairs.entry((&body.payer, body.currency)).or_default()[side] = std::slice::from_ref(body);
-            }
-        }
-        let rows = pairs.into_iter().map(|((payer, currency), pair)| {
-            let [before, after] = pair.map(|own| own.first().map_or(Money::ZERO, BillBody::charged));
-            let [before, after, difference] =
-                [before, after, Money(after.0 - before.0)].map(|own| own.digits(currency));
-            let (customer, payer, currency) = (customer.to_string(), payer.to_string(), currency.to_string());
-            EffectRow {
-                customer,
-                payer,
-                currency,
-                before,
-                after,
-                difference,
-                because: causes(pair),
-                problem: String::new(),
-            }
-        });
-        Ok(rows.collect())
+        Ok(effect_rows(customer, &before, &after))
     }
+
+    /// The proposed version of a catalogue that would apply to a customer.
+    pub fn catalogue_for(&self, customer: &AccountId, name: &CatalogueName) -> Option<&CatalogueDocument> {
+        let is_its = |own: &&CatalogueDocument| own.name == *name && !own.not_for.contains(customer);
+        self.catalogues.iter().filter(is_its).max_by_key(|own| own.effective)
+    }
+
+    /// Whether it has a hierarchy or a contract of a customer.
+    pub fn has_documents_of(&self, customer: &str) -> bool {
+        self.hierarchies.iter().any(|own| own.root.as_str() == customer)
+            || self.contracts.iter().any(|own| own.root.as_str() == customer)
+    }
+}
+
+/// A proposed catalogue as if it had replaced the `current` one by a cycle.
+pub fn as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: CycleId) -> CatalogueDocument {
+    let (effective, plans) = (proposed.effective.min(cycle), with_new_terms(&proposed.plans, &current.plans));
+    CatalogueDocument { effective, plans, ..proposed.clone() }
+}
+
+/// Compares a customer's bills under two sets of documents, by payer and currency.
+pub fn effect_rows(customer: &AccountId, before: &[BillBody], after: &[BillBody]) -> Vec<EffectRow> {
+    let mut pairs: BTreeMap<_, [&[BillBody]; 2]> = BTreeMap::new();
+    for (side, bodies) in [before, after].into_iter().enumerate() {
+        for body in bodies {
+            pairs.entry((&body.payer, body.currency)).or_default()[side] = std::slice::from_ref(body);
+        }
+    }
+    let rows = pairs.into_iter().map(|((payer, currency), pair)| {
+        let [before, after] = pair.map(|own| own.first().map_or(Money::ZERO, BillBody::charged));
+        let [before, after, difference] = [before, after, Money(after.0 - before.0)].map(|own| own.digits(currency));
+        let (customer, payer, currency) = (customer.to_string(), payer.to_string(), currency.to_string());
+        EffectRow {
+            customer,
+            payer,
+            currency,
+            before,
+            after,
+            difference,
+            because: causes(pair),
+            problem: String::new(),
+        }
+    });
+    rows.collect()
 }
 
 /// Versions of plans, with the terms of a new version in all earlier ones, unless it spares their subscribers. A cycle

@@ -69,6 +69,11 @@ impl Error {
         Error::Unavailable { message: message.into(), unknown: false, retry_after: None, redirect: None }
     }
 
+    /// Whether the node does not know the call, because it runs an earlier release.
+    pub(crate) fn is_unimplemented(&self) -> bool {
+        matches!(self, Error::Invalid { message } if message.starts_with(&code_word(Code::Unimplemented)))
+    }
+
     /// Whether sending the same thing again can succeed. Usage under the same numbers or ids is never counted twice,
     /// and every other call of this contract is safe to repeat, so this is also whether sending again is safe.
     pub fn retryable(&self) -> bool {

@@ -26,6 +26,7 @@ mod plan_years;
 mod processes;
 mod public_paths;
 mod record_ids;
+mod reports;
 mod resharding;
 mod restart;
 mod rolling;

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parquet::basic::Compression;
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{ByteArray, FixedLenByteArray};
@@ -14,13 +15,58 @@ use reckoner_shard::base::time::SECOND;
 
 use super::table::{Cell, Column, ColumnType, Row};
 
-/// Rows of a group, which wait in memory: some 100 MB of the widest dataset.
+/// Rows of a group, which wait in memory: some 30 MB of the widest dataset.
 const GROUP_ROWS: usize = 32_768;
 
 /// A file that is being written.
 pub struct ParquetFile {
     writer: SerializedFileWriter<File>,
-    waiting: Vec<Row>,
+    /// The rows of the next group, by column.
+    waiting: Vec<ColumnValues>,
+}
+
+/// The values of one column. Texts and decimals share one buffer, so a value costs no allocation.
+#[derive(Default)]
+struct ColumnValues {
+    /// For each row: 1 if it has a value, else 0.
+    levels: Vec<i16>,
+    bytes: Vec<u8>,
+    /// Where each value ends in `bytes`.
+    ends: Vec<usize>,
+    integers: Vec<i64>,
+}
+
+impl ColumnValues {
+    fn push(&mut self, cell: &Cell) {
+        self.levels.push(i16::from(!matches!(cell, Cell::Null)));
+        match cell {
+            Cell::Null => (),
+            Cell::Text(text) => self.push_bytes(text.as_bytes()),
+            Cell::Decimal(number) => self.push_bytes(&number.0.to_be_bytes()),
+            Cell::Price(number) => self.push_bytes(&number.0.to_be_bytes()),
+            Cell::Time(at) => self.integers.push(at.0.div_euclid(SECOND) * 1_000_000),
+            Cell::Count(count) => self.integers.push(i64::try_from(*count).unwrap_or(i64::MAX)),
+        }
+    }
+
+    fn push_bytes(&mut self, bytes: &[u8]) {
+        self.bytes.extend_from_slice(bytes);
+        self.ends.push(self.bytes.len());
+    }
+
+    fn write(self, writer: &mut ColumnWriter<'_>) -> Result<usize> {
+        let (mut rest, mut begin, levels) = (Bytes::from(self.bytes), 0, Some(&self.levels[..]));
+        let values =
+            self.ends.iter().map(|end| ByteArray::from(rest.split_to(end - std::mem::replace(&mut begin, *end))));
+        match writer {
+            ColumnWriter::ByteArrayColumnWriter(own) => own.write_batch(&values.collect::<Vec<_>>(), levels, None),
+            ColumnWriter::FixedLenByteArrayColumnWriter(own) => {
+                own.write_batch(&values.map(FixedLenByteArray::from).collect::<Vec<_>>(), levels, None)
+            }
+            ColumnWriter::Int64ColumnWriter(own) => own.write_batch(&self.integers, levels, None),
+            _ => unreachable!("the schema has no other type"),
+        }
+    }
 }
 
 impl ParquetFile {
@@ -39,13 +85,13 @@ impl ParquetFile {
         let settings =
             WriterProperties::builder().set_compression(Compression::SNAPPY).set_created_by("reckoner".into());
         let writer = SerializedFileWriter::new(file, Arc::new(schema), Arc::new(settings.build()))?;
-        Ok(ParquetFile { writer, waiting: Vec::new() })
+        Ok(ParquetFile { writer, waiting: columns.iter().map(|_| ColumnValues::default()).collect() })
     }
 
     pub fn add(&mut self, rows: Vec<Row>) -> Result<()> {
         for row in rows {
-            self.waiting.push(row);
-            if self.waiting.len() == GROUP_ROWS {
+            self.waiting.iter_mut().zip(&row.cells).for_each(|(column, cell)| column.push(cell));
+            if self.waiting_rows() == GROUP_ROWS {
                 self.write_group()?;
             }
         }
@@ -53,36 +99,22 @@ impl ParquetFile {
     }
 
     pub fn finish(mut self) -> Result<()> {
-        if !self.waiting.is_empty() {
+        if self.waiting_rows() > 0 {
             self.write_group()?;
         }
         self.writer.close().map(drop)
     }
 
+    fn waiting_rows(&self) -> usize {
+        self.waiting.first().map_or(0, |column| column.levels.len())
+    }
+
     fn write_group(&mut self) -> Result<()> {
-        let (rows, mut group, mut at) = (std::mem::take(&mut self.waiting), self.writer.next_row_group()?, 0);
-        while let Some(mut column) = group.next_column()? {
-            let (mut levels, mut texts, mut decimals, mut integers) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-            let decimal = |number: i128| FixedLenByteArray::from(number.to_be_bytes().to_vec());
-            for cell in rows.iter().map(|row| &row.cells[at]) {
-                levels.push(i16::from(*cell != Cell::Null));
-                match cell {
-                    Cell::Null => (),
-                    Cell::Text(text) => texts.push(ByteArray::from(text.as_str())),
-                    Cell::Decimal(number) => decimals.push(decimal(number.0)),
-                    Cell::Price(number) => decimals.push(decimal(number.0)),
-                    Cell::Time(at) => integers.push(at.0.div_euclid(SECOND) * 1_000_000),
-                    Cell::Count(count) => integers.push(i64::try_from(*count).unwrap_or(i64::MAX)),
-                }
-            }
-            match column.untyped() {
-                ColumnWriter::ByteArrayColumnWriter(own) => own.write_batch(&texts, Some(&levels), None)?,
-                ColumnWriter::FixedLenByteArrayColumnWriter(own) => own.write_batch(&decimals, Some(&levels), None)?,
-                ColumnWriter::Int64ColumnWriter(own) => own.write_batch(&integers, Some(&levels), None)?,
-                _ => unreachable!("the schema has no other type"),
-            };
+        let mut group = self.writer.next_row_group()?;
+        for values in &mut self.waiting {
+            let mut column = group.next_column()?.expect("the schema has a field for each column");
+            std::mem::take(values).write(column.untyped())?;
             column.close()?;
-            at += 1;
         }
         group.close().map(drop)
     }

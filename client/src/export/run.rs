@@ -10,6 +10,7 @@ use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
+use serde::{Deserialize, Serialize};
 
 use super::charges::charges;
 use super::commitments::commitments;
@@ -22,10 +23,10 @@ use crate::customers::{CycleState, customers};
 use crate::error::Error;
 use crate::invoice::fetch::InvoiceReader;
 use crate::invoice::issued::Invoice;
-use crate::proto::{GetUsageRequest, Hierarchy, ShowBillsRequest};
+use crate::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRequest};
 
 /// Customers that are read at once.
-const CUSTOMERS_AT_ONCE: usize = 16;
+pub(super) const CUSTOMERS_AT_ONCE: usize = 16;
 
 /// What to export.
 #[derive(Clone, Debug)]
@@ -51,16 +52,32 @@ pub struct Chunk {
 }
 
 /// What an export holds.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Totals {
     pub customers: u64,
     /// Of them, those whose cycle is not closed: their last bills are missing.
     pub open: u64,
     pub bills: u64,
     pub payable: BTreeMap<Currency, Money>,
+    #[serde(with = "as_pairs")]
     periods: BillingPeriods,
     /// Of the journal.
     accounts: BTreeSet<String>,
+}
+
+/// The billing periods as a list, since a key of JSON is a string.
+mod as_pairs {
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    use super::BillingPeriods;
+
+    pub fn serialize<S: Serializer>(periods: &BillingPeriods, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(periods)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<BillingPeriods, D::Error> {
+        Vec::deserialize(from).map(BillingPeriods::from_iter)
+    }
 }
 
 impl Piece {
@@ -107,24 +124,38 @@ pub fn export(
 }
 
 async fn chunk_of(reader: Arc<InvoiceReader>, selection: Arc<Selection>, hierarchy: Hierarchy) -> Result<Chunk, Error> {
-    let customer = AccountId::new(&hierarchy.customer).map_err(|error| Error::invalid(error.to_string()))?;
-    let (cycle, state) = (selection.cycle, CycleState::of(&hierarchy, selection.cycle));
+    let state = CycleState::of(&hierarchy, selection.cycle);
     if state == CycleState::Absent {
         return Ok(Chunk::default());
     }
+    let (customer, is_closed) = (hierarchy.customer, state == CycleState::Issued);
+    chunk_from(reader, selection, CustomerBills { customer, is_closed, is_omitted: true, ..Default::default() }).await
+}
 
-    // A cycle without bills is no failure.
-    let request = ShowBillsRequest { cycle: cycle.to_string(), ..ShowBillsRequest::default() };
-    let mut invoices = match reader.all(&customer, request).await {
-        Err(error) if error.reason() == Some(Reason::NotFound) => Vec::new(),
-        read => read?,
+/// The chunk of one customer. Its bills are fetched if they are omitted.
+pub(super) async fn chunk_from(
+    reader: Arc<InvoiceReader>,
+    selection: Arc<Selection>,
+    part: CustomerBills,
+) -> Result<Chunk, Error> {
+    let customer = AccountId::new(&part.customer).map_err(|error| Error::invalid(error.to_string()))?;
+    let (cycle, is_closed) = (selection.cycle, part.is_closed);
+    let mut invoices = if part.is_omitted {
+        // A cycle without bills is no failure.
+        let request = ShowBillsRequest { cycle: cycle.to_string(), ..ShowBillsRequest::default() };
+        match reader.all(&customer, request).await {
+            Err(error) if error.reason() == Some(Reason::NotFound) => Vec::new(),
+            read => read?,
+        }
+    } else {
+        reader.of_part(&customer, part).await?
     };
     if selection.datasets.contains(&Dataset::InvoiceDetail) {
         reader.find_amended(&customer, &mut invoices).await?;
     }
     let datasets = selection.datasets.clone();
     let mut chunk = reader.offload.run(move || render(&invoices, &datasets)).await?;
-    (chunk.totals.customers, chunk.totals.open) = (1, u64::from(state != CycleState::Issued));
+    (chunk.totals.customers, chunk.totals.open) = (1, u64::from(!is_closed));
 
     if selection.datasets.contains(&Dataset::Usage) {
         chunk.pieces.push((Dataset::Usage, Piece::Rows(usage_of(&reader.client, &customer, cycle).await?)));

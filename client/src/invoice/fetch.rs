@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -15,7 +17,7 @@ use super::amendment::AmendmentSearch;
 use super::issued::{AmendedBills, Invoice, Seller};
 use crate::client::Client;
 use crate::error::Error;
-use crate::proto::{BillForm, DocumentsReply, ShowBillsRequest};
+use crate::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
 use crate::task::Offload;
 use crate::wire::bills::body_of;
 
@@ -84,7 +86,16 @@ impl InvoiceReader {
 
     /// A customer's bills that a request finds, each refund with the bill that it pays back of.
     pub async fn all(&self, customer: &AccountId, request: ShowBillsRequest) -> Result<Vec<Invoice>, Error> {
-        let mut invoices = self.alone(customer, request).await?;
+        self.with_refunded(customer, self.alone(customer, request).await?).await
+    }
+
+    /// The same for the bills of a customer that came with its slot.
+    pub async fn of_part(&self, customer: &AccountId, part: CustomerBills) -> Result<Vec<Invoice>, Error> {
+        let contracts = part.contracts.into_iter().map(|json| (*blake3::hash(&json).as_bytes(), json)).collect();
+        self.with_refunded(customer, self.read(part.bills, part.hierarchy, contracts).await?).await
+    }
+
+    async fn with_refunded(&self, customer: &AccountId, mut invoices: Vec<Invoice>) -> Result<Vec<Invoice>, Error> {
         for invoice in &mut invoices {
             if let Some(number) = invoice.refunded() {
                 let request = ShowBillsRequest { number, cycle: invoice.body.cycle.to_string(), ..Default::default() };
@@ -102,13 +113,26 @@ impl InvoiceReader {
         }
 
         let documents = self.client.documents(customer, None).await?;
+        let text = |own: ContractText| Some((own.version?.hash[..].try_into().ok()?, own.json));
+        self.read(bills, documents.hierarchy, documents.contracts.into_iter().filter_map(text).collect()).await
+    }
+
+    /// An empty `hierarchy` stands for the default calendar.
+    async fn read(&self, bills: Vec<Bill>, hierarchy: Bytes, texts: Vec<(Hash, Bytes)>) -> Result<Vec<Invoice>, Error> {
         let read = move || {
-            let hierarchy = HierarchyDocument::from_json(&documents.hierarchy).map_err(unreadable)?;
-            let (calendar, mut contracts) = (hierarchy.cycles.calendar().map_err(unreadable)?, BTreeMap::new());
+            let calendar = match hierarchy.is_empty() {
+                true => Calendar::default(),
+                false => HierarchyDocument::from_json(&hierarchy)
+                    .map_err(unreadable)?
+                    .cycles
+                    .calendar()
+                    .map_err(unreadable)?,
+            };
+            let mut contracts = BTreeMap::new();
             let mut invoices = Vec::with_capacity(bills.len());
             for bill in bills {
                 let body = body_of(&bill)?;
-                let contract = body.contract.as_ref().map(|own| contract(&documents, own.hash, &mut contracts));
+                let contract = body.contract.as_ref().map(|own| contract(&texts, own.hash, &mut contracts));
                 invoices.push(Invoice {
                     issued_at: Timestamp(bill.issued_at_ns.unwrap_or_default()),
                     hash: hex(&bill.body_hash),
@@ -145,16 +169,16 @@ impl InvoiceReader {
 }
 
 fn contract(
-    documents: &DocumentsReply,
+    texts: &[(Hash, Bytes)],
     hash: Hash,
     known: &mut BTreeMap<Hash, Arc<ContractDocument>>,
 ) -> Result<Arc<ContractDocument>, Error> {
     if let Some(known) = known.get(&hash) {
         return Ok(known.clone());
     }
-    let text = documents.contracts.iter().find(|own| own.version.as_ref().is_some_and(|own| own.hash[..] == hash));
+    let text = texts.iter().find(|(own, _)| *own == hash);
     let text = text.ok_or_else(|| unreadable(format!("the cluster has no contract {}", hex(&hash))))?;
-    let document = Arc::new(ContractDocument::from_json(&text.json).map_err(unreadable)?);
+    let document = Arc::new(ContractDocument::from_json(&text.1).map_err(unreadable)?);
     Ok(known.entry(hash).or_insert(document).clone())
 }
 

@@ -6,6 +6,7 @@ mod customers;
 mod invoicing;
 pub(crate) mod metering;
 mod receivables;
+mod reports;
 
 pub use admin::{backup, cluster, health, internal, metrics, nodes};
 pub use customers::{accounts, catalogue, documents};

@@ -27,6 +27,7 @@ use super::metering::usage;
 use super::pages;
 use super::receivables::events;
 use super::receivables::payments;
+use super::reports;
 use crate::base::db8d293;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc as node_rpc;
@@ -152,6 +153,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::usage::service(usage::UsageService(context.clone())),
         rpc::documents::service(documents::DocumentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
+        rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),
         rpc::founding::service(cluster::ClusterService(context.clone())),

@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn every_call_says_who_may_make_it_and_where_it_stands() {
         // Packed usage, backups, routing and founding are for our own client; usage has paths of its own.
-        let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents";
+        let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
+                         SummaryPart EffectPart BillsPart";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());
@@ -127,7 +128,7 @@ mod tests {
                 assert!(route.names().all(|field| input.get_field_by_name(field).is_some()), "{route:?}");
                 let is_usage = call.method.parent_service().name() == "Usage";
                 // The question for an effect has documents as its body, and only reads.
-                let reads = route.verb == "GET" || name == "Documents.Effect";
+                let reads = route.verb == "GET" || name.ends_with("Effect");
                 assert!(reads || rule.audited || is_usage, "{name} changes something unaudited");
             }
         }

@@ -8,6 +8,7 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 
+use super::cycle_report::{self, SummaryArguments};
 use super::summary::{SummaryRow, show_summaries, summary};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
@@ -21,6 +22,8 @@ pub enum CyclesCommand {
     /// Close a billing cycle and issue its bills. Usage that arrives after the close is billed separately, as a
     /// correction
     Close(CloseArguments),
+    /// Show a billing cycle's totals over all customers, with the largest customers and the largest changes
+    Summary(SummaryArguments),
 }
 
 /// Arguments of `cycles close`.
@@ -37,6 +40,9 @@ pub struct CloseArguments {
     /// Billing cycle, such as 2024-09
     #[arg(long)]
     pub cycle: CycleId,
+    /// Close nothing, but show what closing the cycle for all customers would bill and what needs attention first
+    #[arg(long, conflicts_with = "customer")]
+    pub dry_run: bool,
 }
 
 /// Arguments of `bills issue`.
@@ -92,11 +98,14 @@ struct CloseReport {
 }
 
 pub async fn run(command: CyclesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let CyclesCommand::Close(CloseArguments { customer, cycle, .. }) = command;
     let client = globals.connect().await?;
-    match &customer {
-        Some(customer) => close(customer, cycle, &client, out).await,
-        None => close_all(cycle, &client, out).await,
+    match command {
+        CyclesCommand::Summary(arguments) => cycle_report::summary(&arguments, &client, out).await,
+        CyclesCommand::Close(own) if own.dry_run => cycle_report::dry_run(own.cycle, &client, out).await,
+        CyclesCommand::Close(CloseArguments { customer: Some(customer), cycle, .. }) => {
+            close(&customer, cycle, &client, out).await
+        }
+        CyclesCommand::Close(own) => close_all(own.cycle, &client, out).await,
     }
 }
 

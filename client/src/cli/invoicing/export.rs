@@ -2,28 +2,34 @@
 //! lives in [`crate::export`].
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
 
 use clap::{Args, ValueEnum};
-use futures::TryStreamExt as _;
-use reckoner_shard::base::hash::hex;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use indicatif::ProgressBar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::placement::SLOTS;
 use serde::Serialize;
 
 use crate::cli::output::{Out, count};
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
+use crate::export::by_slot::export_slots;
 use crate::export::dataset::Dataset;
-use crate::export::parquet::ParquetFile;
-use crate::export::run::{Piece, Selection, Totals, export};
-use crate::export::table::csv_header;
+use crate::export::files::{ExportedFiles, Layout, ManifestFile, OpenFiles};
+use crate::export::partitions::Partitions;
+use crate::export::run::{Chunk, Selection, export};
 use crate::invoice::fetch::InvoiceReader;
-use crate::task::Offload;
+use crate::task::{self, Offload};
 
 const MANIFEST: &str = "manifest.json";
+
+/// Each partition that is being written holds up to about 200 MB.
+const PARTITIONS_AT_ONCE_MAX: usize = 8;
 
 /// Arguments of `export`.
 #[derive(Args, Clone, Debug)]
@@ -43,6 +49,11 @@ pub struct ExportArguments {
     /// File format of the exported tables. Does not apply to `hledger` and `beancount` journals
     #[arg(long, value_enum, default_value_t = TableFormat::Csv)]
     pub format: TableFormat,
+    /// Split each dataset into this many files, which are written in parallel. If interrupted, run the command again to
+    /// resume
+    #[arg(long, value_name = "COUNT", conflicts_with = "customer")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(SLOTS)))]
+    pub partitions: Option<u16>,
 }
 
 /// What an export holds.
@@ -81,64 +92,110 @@ struct Manifest {
     files: Vec<ManifestFile>,
 }
 
-#[derive(Serialize)]
-struct ManifestFile {
-    name: String,
-    /// Absent of a journal.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rows: Option<u64>,
-    sha256: String,
-}
-
-/// A file that is being written.
-struct Output {
-    name: String,
-    rows: Option<u64>,
-    sink: Sink,
-}
-
-enum Sink {
-    Text(BufWriter<File>),
-    Parquet(Box<ParquetFile>),
-}
-
-/// Runs `export`. The folder appears once it is whole.
+/// Runs `export`. The manifest appears once the export is complete; without partitions, so does the folder.
 pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let (target, cycle, datasets) = (&arguments.out, arguments.cycle, arguments.datasets()?);
-    let failed = |error: io::Error| Error::invalid(format!("cannot write {}: {error}", target.display()));
-    if target.exists() && fs::read_dir(target).map_err(failed)?.next().is_some() {
+    let failed = cannot_write(target);
+    let layout = Layout { folder: target.clone(), datasets, is_parquet: arguments.format == TableFormat::Parquet };
+    let is_resumed = arguments.partitions.is_some() && Partitions::are_unfinished_in(&layout);
+    if !is_resumed && target.exists() && fs::read_dir(target).map_err(failed)?.next().is_some() {
         return Err(Error::invalid(format!("{} is not empty; specify a new or empty directory", target.display())));
     }
     let reader = InvoiceReader::new(globals.connect().await?, Offload::in_place());
-    let parent = target.parent().filter(|own| !own.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let scratch = fs::create_dir_all(parent).and_then(|()| tempfile::tempdir_in(parent)).map_err(failed)?;
-    let folder = scratch.path().join("export");
+    let selection = Selection { cycle, customer: arguments.customer.clone(), datasets: layout.datasets.clone() };
+    let bar = if selection.customer.is_some() { ProgressBar::hidden() } else { out.progress(SLOTS.into(), "slots") };
 
-    // Each customer adds to all files.
-    let open = |dataset: &Dataset| Ok((*dataset, Output::create(&folder, *dataset, arguments.format, datasets[0])?));
-    let mut outputs = datasets.iter().map(open).collect::<io::Result<BTreeMap<_, _>>>().map_err(failed)?;
-    let selection = Selection { cycle, customer: arguments.customer.clone(), datasets };
-    let (mut chunks, mut totals) = (export(reader, selection, |_| true), Totals::default());
-    while let Some(chunk) = chunks.try_next().await? {
-        totals.add(&chunk.totals);
-        for (dataset, piece) in chunk.pieces {
-            outputs.get_mut(&dataset).map_or(Ok(()), |own| own.add(piece)).map_err(failed)?;
-        }
-    }
-    if totals.customers == 0 {
-        return Err(Error::invalid(format!("no customer has billing cycle {cycle}; see 'reckoner customers list'")));
-    }
-
-    let finish = |(dataset, own): (Dataset, Output)| own.finish(totals.last_piece(dataset), &folder);
-    let files = outputs.into_iter().map(finish).collect::<io::Result<Vec<_>>>().map_err(failed)?;
-    let payable = totals.payable.iter().map(|(currency, sum)| (currency.to_string(), sum.digits(*currency))).collect();
-    let (customers, open_customers, bills) = (totals.customers, totals.open, totals.bills);
-    let manifest =
-        Manifest { cycle, customers, open_customers, bills, payable, files: files.into_iter().flatten().collect() };
-    let text = serde_json::to_string_pretty(&manifest).expect("strings and numbers are always JSON") + "\n";
-    fs::write(folder.join(MANIFEST), text).and_then(|()| fs::rename(&folder, target)).map_err(failed)?;
+    let manifest = if let Some(count) = arguments.partitions {
+        let partitions = Arc::new(Partitions::open(layout, cycle, count).map_err(failed)?);
+        let exported = write_partitions(Arc::new(reader), &selection, &partitions, &bar).await;
+        let exported = exported.inspect_err(|_| out.next("run the same command again to resume where it stopped"))?;
+        let manifest = Manifest::write(cycle, exported, target)?;
+        partitions.close().map_err(failed)?;
+        manifest
+    } else {
+        let parent = target.parent().filter(|own| !own.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let scratch = fs::create_dir_all(parent).and_then(|()| tempfile::tempdir_in(parent)).map_err(failed)?;
+        let layout = Layout { folder: scratch.path().join("export"), ..layout };
+        let files = layout.create(&layout.datasets, None).map_err(failed)?;
+        let files = fill(files, all_chunks(reader, selection, &bar).await?, target).await?;
+        let manifest = Manifest::write(cycle, files.finish().map_err(failed)?, &layout.folder)?;
+        fs::rename(&layout.folder, target).map_err(failed)?;
+        manifest
+    };
+    bar.finish_and_clear();
     report(&manifest, target, out);
     Ok(Exit::Ok)
+}
+
+type Chunks = BoxStream<'static, Result<Chunk, Error>>;
+
+async fn all_chunks(reader: InvoiceReader, selection: Selection, bar: &ProgressBar) -> Result<Chunks, Error> {
+    if selection.customer.is_none() {
+        let (own, bar) = (Arc::new(InvoiceReader::new(reader.client.clone(), Offload::in_place())), bar.clone());
+        match export_slots(own, selection.clone(), 0..SLOTS, move |slots| bar.inc(slots.into())).await {
+            // A node of an earlier release is read customer by customer.
+            Err(error) if error.is_unimplemented() => (),
+            chunks => return chunks,
+        }
+    }
+    Ok(export(reader, selection, |_| true))
+}
+
+async fn fill(mut files: OpenFiles, mut chunks: Chunks, target: &Path) -> Result<OpenFiles, Error> {
+    while let Some(chunk) = chunks.try_next().await? {
+        files.add(chunk).map_err(cannot_write(target))?;
+    }
+    Ok(files)
+}
+
+/// Writes the partitions that are still missing, as many at once as the machine has processors.
+async fn write_partitions(
+    reader: Arc<InvoiceReader>,
+    selection: &Selection,
+    partitions: &Arc<Partitions>,
+    bar: &ProgressBar,
+) -> Result<ExportedFiles, Error> {
+    let write = |number: u16| {
+        let (reader, selection, partitions, bar) = (reader.clone(), selection.clone(), partitions.clone(), bar.clone());
+        task::spawn(async move {
+            let (slots, target) = (partitions.slots(number), &partitions.layout.folder);
+            if let Some(exported) = partitions.finished(number) {
+                bar.inc(slots.len() as u64);
+                return Ok(exported);
+            }
+            let chunks = export_slots(reader, selection, slots, move |slots| bar.inc(slots.into())).await?;
+            let files = fill(partitions.create(number).map_err(cannot_write(target))?, chunks, target).await?;
+            partitions.finish(number, files).map_err(cannot_write(target))
+        })
+    };
+
+    // Neighbouring slots share a shard. In this order, the partitions that run at once are spread over the shards.
+    let mut numbers: Vec<u16> = (0..partitions.count).collect();
+    numbers.sort_by_key(|number| number.reverse_bits());
+    let at_once = std::thread::available_parallelism().map_or(1, usize::from).min(PARTITIONS_AT_ONCE_MAX);
+    let ended = stream::iter(numbers).map(write).buffer_unordered(at_once);
+    let written = ended.map(|own| own.map_err(|error| Error::invalid(format!("a partition failed: {error}")))?);
+    partitions.join(written.try_collect().await?).map_err(cannot_write(&partitions.layout.folder))
+}
+
+fn cannot_write(folder: &Path) -> impl Fn(io::Error) -> Error + Copy {
+    move |error| Error::invalid(format!("cannot write {}: {error}", folder.display()))
+}
+
+impl Manifest {
+    fn write(cycle: CycleId, ExportedFiles { totals, files }: ExportedFiles, folder: &Path) -> Result<Manifest, Error> {
+        if totals.customers == 0 {
+            return Err(Error::invalid(format!(
+                "no customer has billing cycle {cycle}; see 'reckoner customers list'"
+            )));
+        }
+        let payable = totals.payable.iter().map(|(currency, sum)| (currency.to_string(), sum.digits(*currency)));
+        let (customers, open_customers, bills) = (totals.customers, totals.open, totals.bills);
+        let manifest = Manifest { cycle, customers, open_customers, bills, payable: payable.collect(), files };
+        let text = serde_json::to_string_pretty(&manifest).expect("strings and numbers are always JSON") + "\n";
+        fs::write(folder.join(MANIFEST), text).map_err(cannot_write(folder))?;
+        Ok(manifest)
+    }
 }
 
 fn report(manifest: &Manifest, folder: &Path, out: &Out) {
@@ -178,66 +235,5 @@ impl ExportArguments {
             return Err(Error::invalid("a journal cannot be written as Parquet; omit --format"));
         }
         Ok(datasets)
-    }
-}
-
-impl Output {
-    /// Readers of Parquet take a folder for one table, so all datasets but the `main` one get folders of their own.
-    fn create(folder: &Path, dataset: Dataset, format: TableFormat, main: Dataset) -> io::Result<Output> {
-        let (stem, columns) = (dataset.name().replace('-', "_"), dataset.columns());
-        let name = match format {
-            TableFormat::Csv => dataset.file_name(),
-            TableFormat::Parquet if dataset == main => format!("{stem}.parquet"),
-            TableFormat::Parquet => format!("{stem}/{stem}.parquet"),
-        };
-        let path = folder.join(&name);
-        fs::create_dir_all(path.parent().unwrap_or(folder))?;
-        let mut file = File::create(path)?;
-        let sink = match columns {
-            Some(columns) if format == TableFormat::Parquet => {
-                Sink::Parquet(Box::new(ParquetFile::new(file, columns)?))
-            }
-            _ => {
-                file.write_all(&columns.map(csv_header).unwrap_or_default())?;
-                Sink::Text(BufWriter::new(file))
-            }
-        };
-        Ok(Output { name, rows: columns.map(|_| 0), sink })
-    }
-
-    fn add(&mut self, piece: Piece) -> io::Result<()> {
-        if let (Piece::Rows(rows), Some(count)) = (&piece, &mut self.rows) {
-            *count += rows.len() as u64;
-        }
-        match (&mut self.sink, piece) {
-            (Sink::Parquet(file), Piece::Rows(rows)) => Ok(file.add(rows)?),
-            (Sink::Parquet(_), Piece::Text(_)) => unreachable!("a journal is never Parquet"),
-            (Sink::Text(file), piece) => file.write_all(&piece.into_bytes()),
-        }
-    }
-
-    /// FOCUS takes a dataset without rows for a mistake, so a table that has none leaves no file.
-    fn finish(mut self, last: Option<Piece>, folder: &Path) -> io::Result<Option<ManifestFile>> {
-        last.map_or(Ok(()), |piece| self.add(piece))?;
-        match self.sink {
-            Sink::Text(mut file) => file.flush()?,
-            Sink::Parquet(file) => file.finish()?,
-        }
-        let path = folder.join(&self.name);
-        if self.rows == Some(0) {
-            return fs::remove_file(path).map(|()| None);
-        }
-        Ok(Some(ManifestFile { sha256: sha256(&path)?, name: self.name, rows: self.rows }))
-    }
-}
-
-fn sha256(path: &Path) -> io::Result<String> {
-    let (mut file, mut digest, mut buffer) =
-        (File::open(path)?, ring::digest::Context::new(&ring::digest::SHA256), vec![0; 1 << 16]);
-    loop {
-        match io::Read::read(&mut file, &mut buffer)? {
-            0 => return Ok(hex(digest.finish().as_ref())),
-            length => digest.update(&buffer[..length]),
-        }
     }
 }

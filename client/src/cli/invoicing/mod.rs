@@ -4,6 +4,7 @@ pub mod against;
 pub mod bill_table;
 pub mod bills;
 pub mod close;
+pub mod cycle_report;
 pub mod export;
 mod invoice;
 mod payer;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use reckoner_client::client::Client;
 use reckoner_client::customers::CycleState;
@@ -83,20 +84,15 @@ pub async fn overview(
 /// What documents would make of a cycle for a page of customers.
 pub async fn effect(context: &Arc<Context>, caller: &Caller, request: EffectRequest) -> Result<EffectReply, ApiError> {
     let (cycle, _room) = (wire::cycle_named(&request.cycle)?, texts::room(context, &request.text)?);
-    let documents = texts::all(context, request.text).await?;
-    let proposal = &Arc::new(texts::on_worker(context, move || proposal_of(&documents)).await?);
+    let proposal = &Arc::new(read_proposal(context, request.text).await?);
     let page = page_of(context, caller, request.page_size, request.page_token).await?;
     let (client, offload) = (&context.client.with_deadline(CUSTOMER_PATIENCE), &offload(context));
     let (rows, next_page_token) = for_each(page, |own| async move {
         if !proposal.concerns(&own.customer, &own.catalogue) || CycleState::of(&own, cycle) == CycleState::Absent {
             return Vec::new();
         }
-        effect_on(client, offload, proposal.clone(), &own, cycle).await.unwrap_or_else(|error| {
-            let [before, after, difference] = ["0"; 3].map(str::to_owned);
-            let (customer, payer, currency, problem) =
-                (own.customer.clone(), own.customer, own.currency, error.to_string());
-            vec![EffectRow { customer, payer, currency, before, after, difference, because: Vec::new(), problem }]
-        })
+        let rows = async { effect_on(client, offload, proposal.clone(), &id_of(&own)?, cycle).await }.await;
+        rows.unwrap_or_else(|error| vec![failed_effect(own.customer, own.currency, &error)])
     })
     .await;
     Ok(EffectReply { rows, next_page_token })
@@ -202,17 +198,35 @@ async fn sums_of(
         .await
 }
 
-async fn effect_on(
+/// The effect of documents on one customer's payers.
+pub async fn effect_on(
     client: &Client,
     offload: &Offload,
     proposal: Arc<Proposal>,
-    hierarchy: &Hierarchy,
+    customer: &AccountId,
     cycle: CycleId,
 ) -> Result<Vec<EffectRow>, Error> {
-    let customer = id_of(hierarchy)?;
-    let documents = client.documents(&customer, Some(cycle)).await?;
+    let (documents, customer) = (client.documents(customer, Some(cycle)).await?, customer.clone());
     let catalogues = client.catalogues_of(&documents).await?;
     offload.run(move || proposal.effect(&bundle_of(&customer, cycle, documents, &catalogues, Vec::new())?)).await
+}
+
+/// The row of a customer that could not be priced.
+pub fn failed_effect(customer: String, currency: String, error: &Error) -> EffectRow {
+    let [before, after, difference] = ["0"; 3].map(str::to_owned);
+    let (payer, problem) = (customer.clone(), error.to_string());
+    EffectRow { customer, payer, currency, before, after, difference, because: Vec::new(), problem }
+}
+
+/// Reads proposed documents, if the node has room for their text.
+pub async fn proposal_in(context: &Context, text: Bytes) -> Result<Proposal, ApiError> {
+    let _room = texts::room(context, &text)?;
+    read_proposal(context, text).await
+}
+
+async fn read_proposal(context: &Context, text: Bytes) -> Result<Proposal, ApiError> {
+    let documents = texts::all(context, text).await?;
+    texts::on_worker(context, move || proposal_of(&documents)).await
 }
 
 fn proposal_of(documents: &[Document]) -> Result<Proposal, Refusal> {

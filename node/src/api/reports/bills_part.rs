@@ -1,0 +1,97 @@
+//! The issued bills of some slots, for exports.
+
+use std::sync::Arc;
+
+use reckoner_client::customers::CycleState;
+use reckoner_client::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::machine::roots::Root;
+
+use super::slots::SlotScan;
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::gate::caller::Caller;
+use crate::routing::context::Context;
+
+/// Customers of one part: some 6 MB of small bills.
+const PART_CUSTOMERS: usize = 2_000;
+
+/// A customer with more series is read by itself, since its bills may have hundreds of megabytes.
+const SERIES_MAX: u32 = 2_000;
+
+/// After so many bytes, a part lists its remaining customers without their bills.
+const PART_BYTES_MAX: usize = 64 << 20;
+
+pub async fn read(
+    context: &Arc<Context>,
+    caller: Caller,
+    request: BillsPartRequest,
+) -> Result<BillsPartReply, ApiError> {
+    let cycle = wire::cycle_named(&request.cycle)?;
+    let scan = SlotScan::begin(context, request.slots, PART_CUSTOMERS).await?;
+    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle)).await?;
+    Ok(BillsPartReply { slots: scan.slot_count(), customers })
+}
+
+fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId) -> Vec<CustomerBills> {
+    let (mut customers, mut writers, mut bytes) = (Vec::new(), PlainWriters::default(), 0);
+    for data in scan.slots() {
+        let mut roots: Vec<&Root> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
+        if roots.is_empty() {
+            continue;
+        }
+        roots.sort_unstable_by(|one, other| one.name().as_str().cmp(other.name().as_str()));
+        let contents = |id: &_| scan.content(id);
+        let pages = MonthPages::read(data, cycle, &contents);
+        let month = pages.by_customer();
+        for root in roots {
+            let state = scan.state(root, cycle);
+            if state == CycleState::Absent {
+                continue;
+            }
+            let is_small = root.series() <= SERIES_MAX && bytes <= PART_BYTES_MAX;
+            let bills = is_small.then(|| bills_of(scan, &month, root, &mut writers)).flatten();
+            let own = bills.unwrap_or(CustomerBills { is_omitted: true, ..CustomerBills::default() });
+            let documents = own.contracts.iter().chain([&own.hierarchy]);
+            bytes += own.bills.iter().map(|bill| &bill.body).chain(documents).map(|own| own.len()).sum::<usize>();
+            customers.push(CustomerBills {
+                customer: root.name().to_string(),
+                is_closed: state == CycleState::Issued,
+                ..own
+            });
+        }
+    }
+    customers
+}
+
+/// `None` where this node cannot read them at once.
+fn bills_of(
+    scan: &SlotScan,
+    month: &IssuedMonth<'_>,
+    root: &Root,
+    writers: &mut PlainWriters,
+) -> Option<CustomerBills> {
+    let mut own = CustomerBills::default();
+    for bill in month.bills(root)? {
+        own.bills.push(Bill {
+            body: month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?.into(),
+            body_hash: bill.body_hash.to_vec().into(),
+            number: bill_number(&bill.payer, bill.number),
+            status: "issued".to_owned(),
+            kind: bill.kind.name().to_owned(),
+            issued_at_ns: Some(bill.issued_at.0),
+            ..Bill::default()
+        });
+    }
+    if !own.bills.is_empty() {
+        let contracts = scan.view().contracts(root.name()).ok()?;
+        own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
+        if !root.calendar().is_default() {
+            own.hierarchy = root.hierarchy().document(None).canonical().into();
+        }
+    }
+    Some(own)
+}

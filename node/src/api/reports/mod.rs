@@ -1,0 +1,9 @@
+//! Reports over all customers. Each node computes the parts for the slots that it has, and one node joins them.
+
+mod bills_part;
+mod effect_part;
+mod effect_totals;
+pub mod service;
+mod slots;
+mod summary_part;
+mod summary_totals;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
-    bill_run, closes, collect, events, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
+    bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, rejoin,
+    reshard, roofline, rows,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -140,6 +141,8 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
+    /// CPU time, memory and disk of months in the life of a customer base: closes, reports and an export
+    Months(population_months::Options),
     /// How long the end of a month takes: many small customers, a large one, and a small one beside it
     Close {
         /// Instead: so many plain customers are imported, used and closed, with what each step costs
@@ -288,6 +291,7 @@ async fn start() -> Result<()> {
             }
             Ok(())
         }
+        Scenario::Months(options) => population_months::run(&options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Years { customers, months, output } => {
             let run = closes::years(customers, months).await?;

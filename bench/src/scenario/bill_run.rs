@@ -94,10 +94,7 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
         println!("  {} changes of the log waited over 50 ms for the disk", slow_flushes(&node).await? - flushes);
         cycle = cycle.next();
     }
-    let [compared, different] =
-        node.metrics(["reckoner_plain_bills_compared_total", "reckoner_plain_bills_different_total"]).await?;
-    ensure!(different == 0.0, "the plain writer differs from the fold");
-    println!("  {compared} bills were made in both ways; {} MiB on disk", bytes_in(&node.folder)? >> 20);
+    println!("  {} MiB on disk", bytes_in(&node.folder)? >> 20);
     check_bill(&client).await?;
     println!("  {} who switched have the bills of their rows in a contract", check_switches(&client, accounts).await?);
     if !idle.is_zero() {
@@ -122,7 +119,7 @@ async fn slow_flushes(node: &Process) -> Result<f64> {
     node.metrics(names).await.map(|[all, quick]| all - quick)
 }
 
-fn bytes_in(path: &Path) -> Result<u64> {
+pub(super) fn bytes_in(path: &Path) -> Result<u64> {
     // A snapshot may go while it is looked at.
     let Ok(entries) = std::fs::read_dir(path) else { return Ok(path.metadata().map_or(0, |file| file.len())) };
     entries.map(|entry| bytes_in(&entry?.path())).sum()
@@ -201,6 +198,16 @@ pub(super) struct Probe {
 
 impl Probe {
     pub async fn start(client: &Client, step: &str, accounts: u32, cycle: CycleId) -> Result<Probe> {
+        Probe::start_on(client, step, (accounts, |account| key(account, 0), 3), cycle).await
+    }
+
+    /// The same for so many accounts, with the series of each and its scale.
+    pub async fn start_on(
+        client: &Client,
+        step: &str,
+        (accounts, key, scale): (u32, fn(u32) -> Result<SeriesKey>, u8),
+        cycle: CycleId,
+    ) -> Result<Probe> {
         let producer = ProducerId::new(&format!("probe {step} {cycle}"))?;
         let epoch = client.open_producer(&producer, None, None).await?.epoch;
         let (settings, sink) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {});
@@ -210,8 +217,8 @@ impl Probe {
         let waits = tokio::spawn(async move {
             let mut waits = Vec::new();
             for account in (0..accounts).cycle().take_while(|_| !stopped.load(Ordering::Relaxed)) {
-                let (key, begun) = (key(account, 0)?, Instant::now());
-                batcher.push(batcher.define(&key, slot_of(key.account.as_str()), 3), 1, cycle.start()).await?;
+                let (key, begun) = (key(account)?, Instant::now());
+                batcher.push(batcher.define(&key, slot_of(key.account.as_str()), scale), 1, cycle.start()).await?;
                 batcher.flush().await?;
                 waits.push(begun.elapsed());
                 tokio::time::sleep(PROBE_INTERVAL).await;

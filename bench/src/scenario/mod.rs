@@ -10,6 +10,8 @@ pub mod family;
 pub mod folds;
 pub mod ingest;
 pub mod overload;
+mod population;
+pub mod population_months;
 pub mod read;
 pub mod rejoin;
 pub mod reshard;

@@ -1,0 +1,141 @@
+//! Three kinds of customer base: their prices, contracts and usage, and the first month's bills by plain arithmetic.
+
+use std::fmt::Write as _;
+
+use clap::ValueEnum;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_shard::usage::series::SeriesKey;
+
+pub const FIRST: &str = "2026-01";
+
+const SERVICES: [&str; 4] = ["compute", "storage", "requests", "transfer"];
+const REGIONS: [&str; 2] = ["eu", "us"];
+const TAX: &str = r#"{ id: vat, mechanism: tax, rates: [{ name: VAT, percent: "20" }] }"#;
+
+/// Name, monthly fee in cents, and included calls.
+const PLANS: [(&str, i128, i128); 2] = [("basic", 10_000, 600), ("pro", 16_000, 1_500)];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Population {
+    /// Eight SKUs with two tiers each, and a tax
+    Plain,
+    /// Four SKUs whose tiers span two regions, and a tax. 20% of the customers have a credit, 15% pay in euros, and
+    /// each month 5% send usage after the close
+    Cloud,
+    /// Two plans with a fee in advance and an allowance, a daily meter with usage on eight days, and a tax
+    Saas,
+}
+
+impl Population {
+    /// With the price of the first tier or of a call, in cents.
+    pub fn catalogue(self, cents: u32) -> String {
+        let mut text = format!("kind: Catalogue\nname: list\ncurrency: USD\neffective: {FIRST}\n");
+        if self == Population::Saas {
+            text += "meters: [{ id: calls, service: api, usage_type: calls, bucket: day, scale: 0 }]\n";
+            _ = writeln!(
+                text,
+                r#"skus: [{{ id: calls, match: {{ service: api }}, unit: calls, rate: "0.{cents:02}" }}]"#
+            );
+            for (name, fee, calls) in PLANS {
+                _ = writeln!(text, "---\nkind: Plan\nname: {name}\ncatalogue: list\neffective: {FIRST}-01");
+                _ = writeln!(text, r#"fees: [{{ id: base, amount: "{}", period: month, in: advance }}]"#, fee / 100);
+                _ = writeln!(text, r#"allowances: [{{ id: calls, units: "{calls}" }}]"#);
+            }
+            return text;
+        }
+
+        let of_service = |own: &str| match self {
+            Population::Cloud => vec![(own.to_owned(), format!("service: {own}"))],
+            _ => REGIONS.map(|region| (format!("{own}-{region}"), format!("service: {own}, region: {region}"))).into(),
+        };
+        let skus: Vec<(String, String)> = SERVICES.into_iter().flat_map(of_service).collect();
+        let tiers = format!(r#"[{{ up_to: "500", rate: "0.{cents:02}" }}, {{ rate: "0.05" }}]"#);
+        text += "meters:\n";
+        SERVICES
+            .iter()
+            .for_each(|id| _ = writeln!(text, "- {{ id: {id}, service: {id}, usage_type: units, scale: 0 }}"));
+        text += "skus:\n";
+        skus.iter()
+            .for_each(|(id, of)| _ = writeln!(text, "- {{ id: {id}, match: {{ {of} }}, unit: units, price: {id} }}"));
+        text += "prices:\n";
+        skus.iter().for_each(|(id, _)| _ = writeln!(text, "- {{ id: {id}, model: graduated, tiers: {tiers} }}"));
+        text
+    }
+
+    /// The price that the catalogue is applied with.
+    pub fn cents(self) -> u32 {
+        if self == Population::Saas { 10 } else { 9 }
+    }
+
+    pub fn contracts(self) -> Vec<String> {
+        if self == Population::Saas {
+            let contract =
+                |name| format!("name: {name}\nclauses: [{TAX}]\nsubscriptions: [{{ id: main, plan: {name} }}]");
+            return PLANS.map(|(name, ..)| contract(name)).into();
+        }
+        let rates = format!(r#"[{{ effective: {FIRST}-01, rate: "0.92" }}]"#);
+        let euros = format!(", {{ id: euro, mechanism: currency, from: USD, to: EUR, rates: {rates} }}");
+        let credit = r#", { id: welcome, mechanism: credit, amount: "100" }"#;
+        let contracts = [("basic", ""), ("promo", credit), ("euro", &euros)];
+        contracts.map(|(name, more)| format!("name: {name}\nclauses: [{TAX}{more}]")).into()
+    }
+
+    pub fn contract_of(self, customer: u32) -> &'static str {
+        match (self, customer % 20) {
+            (Population::Saas, _) if customer.is_multiple_of(3) => "pro",
+            (Population::Cloud, ..4) => "promo",
+            (Population::Cloud, 4..7) => "euro",
+            _ => "basic",
+        }
+    }
+
+    /// The series of a customer's record at a place from 0 to 7.
+    pub fn series(self, customer: AccountId, place: usize) -> SeriesKey {
+        match self {
+            Population::Saas => SeriesKey::new(customer, "api", "calls", "", REGIONS[0], Vec::new()),
+            _ => SeriesKey::new(customer, SERVICES[place / 2], "units", "", REGIONS[place % 2], Vec::new()),
+        }
+    }
+
+    pub fn time(self, cycle: CycleId, place: usize) -> Timestamp {
+        let day = if self == Population::Saas { place as i64 * 3 + 1 } else { 9 };
+        Timestamp(cycle.start().0 + day * DAY + 10 * HOUR)
+    }
+
+    /// Whether a customer sends usage after the close of a month, which counts from 1.
+    pub fn is_late(self, customer: u32, month: u32) -> bool {
+        self == Population::Cloud && (customer / 20 + month).is_multiple_of(20)
+    }
+
+    /// A customer's first bill in cents, and by how many cents rounding in another currency may change it.
+    pub fn first_bill(self, customer: u32) -> (i128, i128) {
+        let (used, contract) = (quantities(customer, 1), self.contract_of(customer));
+        let taxed = |net: i128| net + (2 * net + 5) / 10;
+        if self == Population::Saas {
+            let (_, fee, included) = PLANS[usize::from(contract == "pro")];
+            return (taxed(fee) + taxed(10 * (used.iter().sum::<i128>() - included).max(0)), 0);
+        }
+        let cents = |units: i128| 9 * units.min(500) + 5 * (units - 500).max(0);
+        let of_service = |pair: &[i128]| match self {
+            Population::Cloud => cents(pair[0] + pair[1]),
+            _ => cents(pair[0]) + cents(pair[1]),
+        };
+
+        // A credit pays the largest service first, and the tax is rounded for each service.
+        let mut services: Vec<i128> = used.chunks(2).map(of_service).collect();
+        services.sort_unstable_by(|one, other| other.cmp(one));
+        let (mut credit, mut total) = (if contract == "promo" { 10_000 } else { 0 }, 0);
+        for amount in services {
+            total += taxed((amount - credit).max(0));
+            credit = (credit - amount).max(0);
+        }
+        if contract == "euro" { ((total * 92 + 50) / 100, 3) } else { (total, 0) }
+    }
+}
+
+/// The quantities of a customer's eight records in a month, which counts from 1.
+pub fn quantities(customer: u32, month: u32) -> [i128; 8] {
+    let draw = customer.wrapping_mul(2_654_435_761).wrapping_add(month * 40_503 + 1);
+    std::array::from_fn(|place| i128::from((draw >> (3 * place)) % 900 + 1))
+}

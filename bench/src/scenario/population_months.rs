@@ -1,0 +1,222 @@
+//! Measures what months in the life of a customer base cost one node: the closes, the reports over all customers and an
+//! export, with memory and disk. A sample of the first bills is compared with plain arithmetic.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Args;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_client::batch::batcher::Batcher;
+use reckoner_client::batch::gather::BatchSettings;
+use reckoner_client::batch::records::AnsweredRecords;
+use reckoner_client::client::Client;
+use reckoner_client::export::by_slot::export_slots;
+use reckoner_client::export::dataset::Dataset;
+use reckoner_client::export::parquet::ParquetFile;
+use reckoner_client::export::run::{Piece, Selection};
+use reckoner_client::files::standard::IMPORT_ROWS_MAX;
+use reckoner_client::invoice::fetch::InvoiceReader;
+use reckoner_client::proto::{CustomerRow, ImportRequest, SummaryRequest, TotalEffectRequest};
+use reckoner_client::task::Offload;
+use reckoner_node::local;
+use reckoner_shard::base::id::{AccountId, ProducerId};
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::placement::{SLOTS, slot_of};
+use reckoner_shard::usage::series::SeriesKey;
+
+use super::bill_run::{Probe, bytes_in, parts};
+use super::closes::close_all;
+use super::ingest::apply;
+use super::population::{FIRST, Population, quantities};
+use crate::nodes::Process;
+use crate::process;
+
+/// Customers that one producer sends usage for: its client holds all their series in memory.
+const CUSTOMERS_A_PRODUCER: usize = 100_000;
+
+/// Bills of the first month that are checked.
+const SAMPLE: u32 = 60;
+
+#[derive(Clone, Debug, Args)]
+pub struct Options {
+    #[arg(value_enum)]
+    pub population: Population,
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(100..))]
+    pub customers: u32,
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=11))]
+    pub months: u32,
+    /// In the last month, also measure a dry run, a summary, the effect of a price change and a FOCUS export
+    #[arg(long)]
+    pub reports: bool,
+    /// Send usage during each close, and report how long it waits
+    #[arg(long)]
+    pub probe: bool,
+}
+
+/// One node with its customers.
+struct CustomerBase {
+    population: Population,
+    customers: u32,
+    node: Process,
+    client: Client,
+}
+
+/// Prints a line for each step.
+pub async fn run(options: &Options) -> Result<()> {
+    let (Options { population, customers, months, reports, probe }, folder) = (options.clone(), tempfile::tempdir()?);
+    let node = Process::start(folder.path().join("node"), "127.0.0.1:0", &[])?;
+    let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
+    let base = CustomerBase { population, customers, node, client: client.with_deadline(Duration::from_secs(120)) };
+    apply(&base.client, "catalogue", population.catalogue(population.cents())).await?;
+    println!("{population:?}, {customers} customers · {}", process::machine());
+    let header = ["wall s", "node µs", "client µs", "MiB now", "MiB peak"];
+    println!("{:<18}{}", "step", header.map(|name| format!("{name:>11}")).concat());
+
+    base.step("import", base.import()).await?;
+    let mut cycle: CycleId = FIRST.parse()?;
+    for month in 1..=months {
+        let has_reports = reports && month == months;
+        base.step(&format!("usage {cycle}"), base.push(cycle, month, false)).await?;
+        if has_reports {
+            base.step("dry run", base.summary(cycle, true)).await?;
+        }
+        let key = if population == Population::Saas { saas_series } else { cloud_series };
+        let probe = probe.then(|| Probe::start_on(&base.client, "close", (customers, key, 0), cycle.next()));
+        let probe = futures::future::OptionFuture::from(probe).await.transpose()?;
+        base.step(&format!("close {cycle}"), async { close_all(&base.client, cycle, customers).await.map(drop) })
+            .await?;
+        if let Some(probe) = probe {
+            println!("  usage waited meanwhile: {}", probe.end().await?);
+        }
+        if month == 1 {
+            base.check_first_bills(cycle).await?;
+        }
+        if has_reports {
+            base.step("summary", base.summary(cycle, false)).await?;
+            base.step("price change", base.effect(cycle)).await?;
+            base.step("FOCUS export", base.export(cycle)).await?;
+        }
+        base.push(cycle, month, true).await?;
+        cycle = cycle.next();
+    }
+    let bytes = bytes_in(&base.node.folder.join("bills"))? / u64::from(customers) / u64::from(months);
+    println!("  {bytes} bytes on disk for each customer and month, corrections included");
+    Ok(())
+}
+
+impl CustomerBase {
+    /// Prints the CPU time of the node and of this process for each customer.
+    async fn step(&self, name: &str, work: impl Future<Output = Result<()>>) -> Result<()> {
+        let seconds = || [self.node.pid(), std::process::id()].map(|pid| process::cpu_seconds(pid).unwrap_or(0.0));
+        let (begun, before) = (Instant::now(), seconds());
+        work.await?;
+        let (wall, after) = (begun.elapsed().as_secs_f64(), seconds());
+        let [node, client] = [0, 1].map(|at| (after[at] - before[at]) * 1e6 / f64::from(self.customers));
+        let (now, peak) =
+            (self.node.memory_bytes()? >> 20, process::peak_rss_bytes(self.node.pid()).unwrap_or(0) >> 20);
+        println!("{name:<18}{wall:>11.1}{node:>11.1}{client:>11.1}{now:>11}{peak:>11}");
+        Ok(())
+    }
+
+    async fn import(&self) -> Result<()> {
+        let row = |number: u32| CustomerRow {
+            customer: format!("c{number}"),
+            contract: self.population.contract_of(number).to_owned(),
+            ..CustomerRow::default()
+        };
+        let call = |some: std::ops::Range<u32>| async move {
+            let (catalogue, close, since) = ("list".to_owned(), "manual".to_owned(), format!("{FIRST}-01"));
+            let (contracts, rows) = (self.population.contracts(), some.map(row).collect());
+            let request = ImportRequest { catalogue, close, since, contracts, rows, ..Default::default() };
+            let reply = self.client.import(request).await?;
+            ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
+            Ok(())
+        };
+        stream::iter(parts(0..self.customers, IMPORT_ROWS_MAX)).map(call).buffered(2).try_collect().await
+    }
+
+    /// Sends a month's usage, or the part of it that comes after the close.
+    async fn push(&self, cycle: CycleId, month: u32, is_late: bool) -> Result<()> {
+        let (population, anybody) = (self.population, name(0)?);
+        let keys: [SeriesKey; 8] = std::array::from_fn(|place| population.series(anybody.clone(), place));
+        for some in parts(0..self.customers, CUSTOMERS_A_PRODUCER) {
+            let producer = ProducerId::new(&format!("{cycle} {is_late} {}", some.start))?;
+            let epoch = self.client.open_producer(&producer, None, None).await?.epoch;
+            let (settings, sink, mut sent) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {}, 0);
+            let batcher = Batcher::sequenced(self.client.clone(), producer, epoch, settings, sink).await?;
+            for number in some.filter(|number| !is_late || population.is_late(*number, month)) {
+                let (account, on_time) = (name(number)?, quantities(number, month));
+                for (place, quantity) in (if is_late { &[3][..] } else { &on_time }).iter().enumerate() {
+                    let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
+                    let series = batcher.define(&key, slot_of(account.as_str()), 0);
+                    batcher.push(series, *quantity, population.time(cycle, place)).await?;
+                    sent += 1;
+                }
+            }
+            let totals = batcher.flush().await?;
+            ensure!(totals.accepted + totals.late == sent, "not every record is counted: {totals:?}");
+        }
+        Ok(())
+    }
+
+    async fn check_first_bills(&self, cycle: CycleId) -> Result<()> {
+        for number in (0..SAMPLE).map(|at| at * (self.customers / SAMPLE) / 20 * 20 + at % 20) {
+            let bills = self.client.list_bills(&name(number)?, None, Some(cycle)).await?;
+            let payable: Money = bills.first().context("a customer has no bill")?.payable.parse()?;
+            let (cents, (expected, slack)) = (payable.0 / (Money::ONE.0 / 100), self.population.first_bill(number));
+            ensure!((cents - expected).abs() <= slack, "c{number} owes {cents} cents, not {expected}");
+        }
+        Ok(())
+    }
+
+    async fn summary(&self, cycle: CycleId, by_service: bool) -> Result<()> {
+        let messages = self.client.summary(SummaryRequest { cycle: cycle.to_string(), by_service, top: 0 }).await?;
+        let last = messages.try_fold(None, async |_, own| Ok(Some(own))).await?.context("no summary came")?;
+        ensure!(last.done && last.failed_customers == 0 && last.customers == u64::from(self.customers), "{last:?}");
+        Ok(())
+    }
+
+    async fn effect(&self, cycle: CycleId) -> Result<()> {
+        let text = self.population.catalogue(self.population.cents() + 1).into();
+        let messages = self.client.total_effect(TotalEffectRequest { text, cycle: cycle.to_string(), top: 0 }).await?;
+        let last = messages.try_fold(None, async |_, own| Ok(Some(own))).await?.context("no effect came")?;
+        ensure!(last.done && last.failed_customers == 0 && last.currencies[0].paying_more > 0, "{last:?}");
+        Ok(())
+    }
+
+    /// Writes the two datasets that have rows for every bill, as Parquet.
+    async fn export(&self, cycle: CycleId) -> Result<()> {
+        let file =
+            |own: Dataset| anyhow::Ok(ParquetFile::new(tempfile::tempfile()?, own.columns().context("a table")?)?);
+        let (mut costs, mut details, mut bills) = (file(Dataset::CostAndUsage)?, file(Dataset::InvoiceDetail)?, 0);
+        let reader = Arc::new(InvoiceReader::new(self.client.clone(), Offload::in_place()));
+        let selection = Selection { cycle, customer: None, datasets: Dataset::FOCUS.to_vec() };
+        let mut chunks = export_slots(reader, selection, 0..SLOTS, drop).await?;
+        while let Some(chunk) = chunks.try_next().await? {
+            bills += chunk.totals.bills;
+            for piece in chunk.pieces {
+                match piece {
+                    (Dataset::CostAndUsage, Piece::Rows(rows)) => costs.add(rows)?,
+                    (Dataset::InvoiceDetail, Piece::Rows(rows)) => details.add(rows)?,
+                    _ => (),
+                }
+            }
+        }
+        ensure!(bills == u64::from(self.customers), "the export has {bills} bills");
+        Ok(costs.finish().and(details.finish())?)
+    }
+}
+
+fn name(number: u32) -> Result<AccountId> {
+    Ok(AccountId::new(&format!("c{number}"))?)
+}
+
+fn cloud_series(number: u32) -> Result<SeriesKey> {
+    Ok(Population::Cloud.series(name(number)?, 0))
+}
+
+fn saas_series(number: u32) -> Result<SeriesKey> {
+    Ok(Population::Saas.series(name(number)?, 0))
+}

@@ -67,13 +67,10 @@ impl Layout {
 
     /// Readers of Parquet take a folder for one table, so all datasets but the main one get folders of their own.
     fn name(&self, dataset: Dataset, partition: Option<u16>) -> String {
-        let (stem, text) = (dataset.name().replace('-', "_"), dataset.file_name());
+        let stem = dataset.name().replace('-', "_");
         match partition {
-            Some(number) => {
-                let ending = if self.is_parquet { "parquet" } else { text.rsplit('.').next().unwrap_or_default() };
-                format!("{stem}/part-{number:04}.{ending}")
-            }
-            None if !self.is_parquet => text,
+            Some(number) => format!("{stem}/part-{number:04}.{}", if self.is_parquet { "parquet" } else { "csv" }),
+            None if !self.is_parquet => dataset.file_name(),
             None if dataset == self.datasets[0] => format!("{stem}.parquet"),
             None => format!("{stem}/{stem}.parquet"),
         }

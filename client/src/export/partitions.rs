@@ -25,7 +25,7 @@ pub struct Partitions {
 impl Partitions {
     /// Begins an export in an empty folder, or takes up the same export where it stopped.
     pub fn open(layout: Layout, cycle: CycleId, count: u16) -> io::Result<Partitions> {
-        let format = if layout.is_parquet { "Parquet" } else { "text" };
+        let format = if layout.is_parquet { "Parquet" } else { "CSV" };
         let settings = format!("{} for {cycle} as {format} in {count} partitions", layout.datasets[0].name());
         let partitions = Partitions { layout, count };
         let path = partitions.record("settings");
@@ -87,8 +87,12 @@ impl Partitions {
         Ok(all)
     }
 
-    /// Removes the records of a complete export.
+    /// Removes the records of a complete export, and the folders of datasets without rows.
     pub fn close(&self) -> io::Result<()> {
+        for dataset in &self.layout.datasets {
+            // This fails for a folder that has files.
+            let _ = fs::remove_dir(self.layout.folder.join(dataset.name().replace('-', "_")));
+        }
         fs::remove_dir_all(self.record(""))
     }
 

@@ -583,33 +583,64 @@ export interface OverviewReply {
   next_page_token: string;
 }
 
-/** One step of a job. */
-export interface JobStep {
-  /** A description of the step. */
-  name: string;
-  /** The state of the step: `waiting`, `done` or `refused`. */
-  state: string;
-  /** The result of the step, or the reason that it is waiting. */
-  detail: string;
-  /** The reason for the rejection, if the step was rejected. */
-  refusal?: Refusal;
-  /** The shard that the step applies to. Absent if the step is not specific to a shard. */
-  shard?: number;
-  /**
-   * The index in the request of the document that the step applies. Absent if the step is not specific to a
-   * document.
-   */
-  document?: number;
+/** A billing cycle's total for one service, including the service's discounts, credits and taxes. */
+export interface ServiceSummary {
+  /** The service. Empty for amounts that belong to no service, such as rounding. */
+  service: string;
+  /** Decimal sum of the cycle's billed and unbilled amounts, unrounded. */
+  amount: Decimal;
+  /** Decimal sum of the previous cycle's billed and unbilled amounts, unrounded. */
+  previous: Decimal;
 }
 
-/** The status of a job. */
-export interface JobReply {
-  /** The state of the job: `running`, `done` or `refused`. */
-  state: string;
-  /** The job's steps, in order. */
-  steps: Array<JobStep>;
-  /** The job's ID. */
-  job: string;
+/** A billing cycle's totals in one currency. */
+export interface CurrencySummary {
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal total of the cycle's issued bills and credit notes. */
+  billed: Decimal;
+  /** Decimal estimate of the cycle's charges that are not billed yet, including late usage that awaits a correction. */
+  unbilled: Decimal;
+  /** Decimal sum of the billed and unbilled amounts of the previous cycle. */
+  previous: Decimal;
+  /** Decimal total that closing the cycle now would bill for this cycle. */
+  due_at_close: Decimal;
+  /** Decimal total of the corrections to earlier cycles that would be issued with that close. */
+  corrections_at_close: Decimal;
+  /** The number of bills that closing the cycle now would issue, including corrections. */
+  bills_at_close: Int64;
+  /** The billed and unbilled amounts by service, sorted by service. Empty unless `by_service` was set. */
+  services: Array<ServiceSummary>;
+  /** The payers with the highest totals, highest first. */
+  largest: Array<OverviewRow>;
+  /** The payers whose totals differ most from the previous cycle, largest difference first. */
+  changes: Array<OverviewRow>;
+}
+
+/** The totals of a billing cycle over all customers. */
+export interface CycleSummary {
+  /** Whether all customers are covered. */
+  done: boolean;
+  /** The number of slots covered so far. A cluster has 4,096. */
+  slots: number;
+  /** The number of customers that have this billing cycle. */
+  customers: Int64;
+  /** The number of customers whose cycle is closed. */
+  closed_customers: Int64;
+  /** The number of customers whose cycle has not ended, and so cannot be closed yet. */
+  running_customers: Int64;
+  /** The number of customers that must close an earlier cycle first. */
+  behind_customers: Int64;
+  /** The number of customers with unbilled usage that has no price. */
+  unpriced_customers: Int64;
+  /** The number of customers whose bills cannot be computed or read. They are missing from all amounts. */
+  failed_customers: Int64;
+  /** The totals for each currency, sorted by currency. */
+  currencies: Array<CurrencySummary>;
+  /** The payers with the most unbilled usage records that have no price. */
+  unpriced: Array<OverviewRow>;
+  /** The first customers by ID whose bills cannot be computed or read. Each row has the reason in `problem`. */
+  failed: Array<OverviewRow>;
 }
 
 /** A price or contract clause whose total changes under the proposed documents. */
@@ -638,6 +669,67 @@ export interface EffectRow {
   because: Array<EffectCause>;
   /** An error message if the customer could not be priced. The amounts are then zero. */
   problem: string;
+}
+
+/** The effect of proposed documents on all payers of one currency. */
+export interface CurrencyEffect {
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal total for the cycle under the documents that currently apply to it. */
+  before: Decimal;
+  /** Decimal total for the cycle under the proposed documents. */
+  after: Decimal;
+  /** The number of payers who would pay more. */
+  paying_more: Int64;
+  /** The number of payers who would pay less. */
+  paying_less: Int64;
+  /** The payers whose totals would change most, largest difference first. */
+  changes: Array<EffectRow>;
+}
+
+/** The effect of proposed documents on all customers. */
+export interface EffectSummary {
+  /** Whether all customers are covered. */
+  done: boolean;
+  /** The number of slots covered so far. A cluster has 4,096. */
+  slots: number;
+  /** The number of customers that the documents apply to. */
+  customers: Int64;
+  /** The number of customers that could not be priced. They are missing from all amounts. */
+  failed_customers: Int64;
+  /** The totals for each currency, sorted by currency. */
+  currencies: Array<CurrencyEffect>;
+  /** The first customers by ID that could not be priced. Each row has the reason in `problem`. */
+  failed: Array<EffectRow>;
+}
+
+/** One step of a job. */
+export interface JobStep {
+  /** A description of the step. */
+  name: string;
+  /** The state of the step: `waiting`, `done` or `refused`. */
+  state: string;
+  /** The result of the step, or the reason that it is waiting. */
+  detail: string;
+  /** The reason for the rejection, if the step was rejected. */
+  refusal?: Refusal;
+  /** The shard that the step applies to. Absent if the step is not specific to a shard. */
+  shard?: number;
+  /**
+   * The index in the request of the document that the step applies. Absent if the step is not specific to a
+   * document.
+   */
+  document?: number;
+}
+
+/** The status of a job. */
+export interface JobReply {
+  /** The state of the job: `running`, `done` or `refused`. */
+  state: string;
+  /** The job's steps, in order. */
+  steps: Array<JobStep>;
+  /** The job's ID. */
+  job: string;
 }
 
 /** A page of the payers that the documents apply to. */

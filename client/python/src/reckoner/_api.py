@@ -416,24 +416,45 @@ class OverviewReply:
 
 
 @dataclass(frozen=True, kw_only=True)
-class JobStep:
-    """One step of a job."""
+class ServiceSummary:
+    """A billing cycle's total for one service, including the service's discounts, credits and taxes."""
 
-    name: str
-    state: str
-    detail: str
-    refusal: Refusal | None = None
-    shard: int | None = None
-    document: int | None = None
+    service: str
+    amount: Decimal
+    previous: Decimal
 
 
 @dataclass(frozen=True, kw_only=True)
-class JobReply:
-    """The status of a job."""
+class CurrencySummary:
+    """A billing cycle's totals in one currency."""
 
-    state: str
-    steps: list[JobStep]
-    job: str
+    currency: str
+    billed: Decimal
+    unbilled: Decimal
+    previous: Decimal
+    due_at_close: Decimal
+    corrections_at_close: Decimal
+    bills_at_close: int
+    services: list[ServiceSummary]
+    largest: list[OverviewRow]
+    changes: list[OverviewRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class CycleSummary:
+    """The totals of a billing cycle over all customers."""
+
+    done: bool
+    slots: int
+    customers: int
+    closed_customers: int
+    running_customers: int
+    behind_customers: int
+    unpriced_customers: int
+    failed_customers: int
+    currencies: list[CurrencySummary]
+    unpriced: list[OverviewRow]
+    failed: list[OverviewRow]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -456,6 +477,51 @@ class EffectRow:
     difference: Decimal
     because: list[EffectCause]
     problem: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class CurrencyEffect:
+    """The effect of proposed documents on all payers of one currency."""
+
+    currency: str
+    before: Decimal
+    after: Decimal
+    paying_more: int
+    paying_less: int
+    changes: list[EffectRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class EffectSummary:
+    """The effect of proposed documents on all customers."""
+
+    done: bool
+    slots: int
+    customers: int
+    failed_customers: int
+    currencies: list[CurrencyEffect]
+    failed: list[EffectRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobStep:
+    """One step of a job."""
+
+    name: str
+    state: str
+    detail: str
+    refusal: Refusal | None = None
+    shard: int | None = None
+    document: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobReply:
+    """The status of a job."""
+
+    state: str
+    steps: list[JobStep]
+    job: str
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -234,6 +234,9 @@ impl ExportArguments {
         if self.format == TableFormat::Parquet && datasets[0].columns().is_none() {
             return Err(Error::invalid("a journal cannot be written as Parquet; omit --format"));
         }
+        if self.partitions.is_some() && datasets[0].columns().is_none() {
+            return Err(Error::invalid("a journal is one file, so it cannot be split; omit --partitions"));
+        }
         Ok(datasets)
     }
 }

@@ -19,7 +19,7 @@ pub(in crate::machine) const PLAIN_RECORD: Hash = [0; 32];
 /// Exists from machine version 2 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlainExtras {
-    /// The balances that later cycles need, as [`pack_carried`] writes it. A map of one balance would take 1 kB.
+    /// The balances that later cycles need, as `pack_carried` writes it. A map of one balance would take 1 kB.
     pub carried: Box<[u8]>,
     /// Records that came late for the newest cycle that is cut or issued.
     pub late: u64,

@@ -83,8 +83,8 @@ export async function call<K extends Operation>(operation: K, fields?: Fields, t
 }
 
 /** The server-sent events of a call, each as its name and its data. */
-export async function* events(operation: Operation, fields: Fields, signal?: AbortSignal) {
-  const response = await respond(operation, fields, undefined, signal);
+export async function* events(operation: Operation, fields: Fields, signal?: AbortSignal, text?: string) {
+  const response = await respond(operation, fields, text, signal);
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = "", read; !(read = await reader.read()).done;) {
     const blocks = (rest + read.value).split("\n\n");

@@ -145,6 +145,28 @@ describe("the console", { skip }, () => {
     await page.getByRole("row", { name: "skus[compute].rate 0.042 0.052" }).waitFor();
   });
 
+  visit("with more customers than a page reads, the totals of all come from the shards", async (page, go) => {
+    const cycle = monthsAgo(2);
+    const { rows } = await town.call(`/v1/cycles/${cycle}?page_size=500`);
+    const cents = rows.filter((own) => own.currency === "USD").map((own) => Math.round(100 * own.billed));
+    const hasMore = (route) => route.fulfill({ json: { rows: [], next_page_token: "z" } });
+    await page.route(/\/v1\/(cycles\/[\d-]+|documents\/effect)\?/, hasMore);
+
+    await go(`bills?cycle=${cycle}`);
+    const shown = await page.locator(".card .figures .value", { hasText: "USD" }).innerText();
+    assert.equal(digits(shown), (cents.reduce((sum, own) => sum + own) / 100).toFixed(2));
+    assert.deepEqual(await look(page, "all customers"), []);
+
+    await go("prices/change?catalogue=cloud");
+    const editor = page.getByLabel("Documents (YAML or JSON)");
+    await editor.fill((await editor.inputValue()).replace(/rate: "0.0[45]2"/, 'rate: "9"'));
+    await button(page, "Preview effect").click();
+    await page
+      .getByText(/^[1-9]\d* paying more, 0 paying less/)
+      .first()
+      .waitFor();
+  });
+
   test("a later version of a plan shows what it costs the subscribers whom it is for", async () => {
     const fee = {
       id: "base",

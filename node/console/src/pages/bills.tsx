@@ -16,6 +16,7 @@ import {
   sum,
   thisMonth,
 } from "../numbers";
+import { CycleReport } from "../report";
 import {
   Badge,
   Bar,
@@ -119,9 +120,10 @@ export function Bills({ query }: { query: Query }) {
       <Loaded state={state}>
         {({ next }) => (
           <>
+            {next && !query.after && may("Reports.Summary") && <CycleReport cycle={cycle} />}
             {(next || query.after) && (
               <Notice tone="quiet">
-                Totals and filters cover only customers {rows[0]?.customer} to {rows.at(-1)?.customer}.{" "}
+                The totals and filters below cover only customers {rows[0]?.customer} to {rows.at(-1)?.customer}.{" "}
                 {next && <a href={changed({ after: next })}>Next customers</a>}{" "}
                 {query.after && <a href={changed({ after: "" })}>First customers</a>}
               </Notice>

@@ -18,6 +18,7 @@ import {
   sum,
   thisMonth,
 } from "../numbers";
+import { EffectReport } from "../report";
 import {
   Card,
   Code,
@@ -442,6 +443,7 @@ function EffectOf({
   );
   return (
     <>
+      {next && <EffectReport cycle={cycle} text={text} />}
       <Figures
         of={[
           ...sums,
@@ -454,7 +456,7 @@ function EffectOf({
       />
       {next && (
         <Notice tone="quiet">
-          This preview covers customers up to {next}. <button onClick={onMore}>Load more</button>
+          These figures and the list below cover customers up to {next}. <button onClick={onMore}>Load more</button>
         </Notice>
       )}
       {failed.length > 0 && (

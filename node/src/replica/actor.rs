@@ -326,7 +326,7 @@ impl ActorState {
                     }
                     self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(&[slot])).view;
-                    let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), bills);
+                    let compared = self.parts.plain_folds.compare_with_corrections(&view, slot, (cycle, index), bills);
                     if !self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))? {
                         // A new search fetches the bodies that this replica lacks.
                         self.parts.completeness.replaced();

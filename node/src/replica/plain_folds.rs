@@ -110,12 +110,26 @@ impl PlainFolds {
         self.watch(slot, cut).is_none() && contents::are_here(&self.resources, ids()).await
     }
 
-    /// Waits for this replica's own fold, and compares it with what is about to be recorded. Answers whether this
-    /// replica has the bodies of all corrections; it has none where it could not read their page.
+    /// Waits for this replica's own fold, and compares it with what is about to be recorded.
     ///
     /// # Errors
     /// A bill differs, or the fold has no result: this replica must stop.
     pub async fn compare(
+        &self,
+        view: &View,
+        slot: Slot,
+        cut: (CycleId, u64),
+        agreed: &[PlainBill],
+    ) -> Result<(), Doubt> {
+        self.compare_with_corrections(view, slot, cut, agreed).await.map(drop)
+    }
+
+    /// The same, and answers whether this replica has the bodies of all corrections. It has none where it could not
+    /// read their page.
+    ///
+    /// # Errors
+    /// As [`PlainFolds::compare`].
+    pub async fn compare_with_corrections(
         &self,
         view: &View,
         slot: Slot,

@@ -2,7 +2,7 @@
 //! slot. Every string is kept once; what a series counted lives in [`super::counter`].
 
 use std::cmp::Ordering;
-use std::hash::{BuildHasher, Hash, Hasher};
+use std::hash::BuildHasher;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub const MEMBERS_PER_SLOT_MAX: usize = 1 << 24;
 pub const METRICS_PER_SLOT_MAX: usize = 1 << 22;
 
 /// What a record names besides its account.
-#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Dimensions {
     pub service: String,
     pub usage_type: String,
@@ -44,14 +44,7 @@ impl Dimensions {
     }
 }
 
-// These compare the fields in order, as derived ones would, but are fast for empty texts too: see `is_same_text`.
-impl PartialEq for Dimensions {
-    fn eq(&self, other: &Dimensions) -> bool {
-        self.names().into_iter().zip(other.names()).all(|(one, other)| is_same_text(one, other))
-            && self.attributes == other.attributes
-    }
-}
-
+// This compares the fields in order, as a derived one would, but is fast for empty texts too: see `is_same_text`.
 impl Ord for Dimensions {
     fn cmp(&self, other: &Dimensions) -> Ordering {
         let mut names = self.names().into_iter().zip(other.names()).map(|(one, other)| compare_texts(one, other));
@@ -62,12 +55,6 @@ impl Ord for Dimensions {
 impl PartialOrd for Dimensions {
     fn partial_cmp(&self, other: &Dimensions) -> Option<Ordering> {
         Some(self.cmp(other))
-    }
-}
-
-impl Hash for Dimensions {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.names(), &self.attributes).hash(state);
     }
 }
 

@@ -176,6 +176,7 @@ async fn a_dry_run_tells_what_the_close_then_bills() -> anyhow::Result<()> {
     town.push_month("2026-01").await?;
     town.push_month("2026-02").await?;
     assert_eq!(town.run("cycles close --all --cycle 2026-02 --dry-run").await, Exit::Failed, "January is still open");
+    assert_eq!(town.run("cycles close --all --cycle 2030-01 --dry-run").await, Exit::Failed, "it has not begun");
     assert_eq!(town.summary("2026-02", false).await?.behind_customers, 33);
     town.close("2026-01", "2025-12").await?;
 

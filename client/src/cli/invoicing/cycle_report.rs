@@ -55,6 +55,9 @@ pub(super) async fn summary(arguments: &SummaryArguments, client: &Client, out: 
 pub(super) async fn dry_run(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
     let request = SummaryRequest { cycle: cycle.to_string(), by_service: true, top: DRY_RUN_TOP };
     let summary = read(request, client, out).await?;
+    if summary.customers == 0 {
+        return Err(Error::invalid(format!("no customer has billing cycle {cycle}; see 'reckoner customers list'")));
+    }
     if out.is_json() {
         out.json(&to_json(cycle, &summary));
     } else {

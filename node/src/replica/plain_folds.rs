@@ -1,4 +1,4 @@
-//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
+//! A replica's folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
 //! disk before their hashes are told to anybody, and what a majority agrees on is compared with them here. Most bills
 //! need no disk before: the entry that issues them makes the page that holds them.
 //!

@@ -171,7 +171,7 @@ pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody
     now.into_values().map(add).collect()
 }
 
-/// Whether a body is issued: a difference that changes nothing is not. What is noted for later bills is never lost,
+/// Whether a body is issued: a difference that changes nothing is not. A balance for later bills is never lost,
 /// also where nothing is charged.
 pub(crate) fn is_issued(body: &BillBody) -> bool {
     body.difference.is_none() || !body.lines.is_empty() || !body.balances.is_empty()

@@ -12,7 +12,7 @@ use super::wire_values::{
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::cycle;
 
-/// What later cycles need of the stored ones.
+/// The balances and yearly tiers that later cycles need of the stored ones.
 #[derive(Clone, PartialEq, Message)]
 pub struct CarryForward {
     #[prost(uint32, tag = "1")]

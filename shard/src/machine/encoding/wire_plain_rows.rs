@@ -4,7 +4,7 @@ use prost::Message;
 
 use super::wire::Profile;
 
-/// What packed customers name by number, in the order in which they first do.
+/// The profiles and cutoffs that packed customers refer to by number, in the order of first use.
 #[derive(Clone, PartialEq, Message)]
 pub struct SharedTerms {
     #[prost(message, repeated, tag = "1")]

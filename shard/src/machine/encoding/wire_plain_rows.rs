@@ -13,7 +13,7 @@ pub struct SharedTerms {
     pub cuts: Vec<PlainCut>,
 }
 
-/// What a snapshot holds of the plain customers of a slot, or a part of that.
+/// A slot's plain customers in a snapshot, or a part of them.
 #[derive(Clone, PartialEq, Message)]
 pub struct PlainRoots {
     #[prost(message, required, tag = "1")]

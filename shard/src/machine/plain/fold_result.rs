@@ -19,7 +19,7 @@ pub enum DoubleFold {
     All,
 }
 
-/// What the plain customers of a cut came to.
+/// The bills of a cut's plain customers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlainFold {
     /// In the order of the customers. Those that are left out are closed by themselves.

@@ -1,5 +1,5 @@
 //! The fold of a slot's plain customers. Most bills are not stored here: the page of history that issues them holds
-//! their counters (`plain_page.rs`), and a reader folds those again. What the bills do to the state is in
+//! their counters (`plain_page.rs`), and a reader folds those again. The bills are issued in
 //! [`super::plain_close`].
 
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use crate::machine::tests::test_shard::*;
 
 const CUSTOMERS: usize = 8;
 
-/// What happens to one customer, or to all.
+/// An event for one customer, or for all.
 #[derive(Clone, Debug)]
 enum Event {
     /// So many months before the running one.

@@ -1,6 +1,7 @@
 //! BillStore: bills, archived counters of closed cycles and runs of record ids, by cycle, slot and hash. Which of them
 //! belongs to which payer and number is the shard's to know; this store only keeps what the shard's state names.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -20,9 +21,15 @@ use super::database::DiskAccess;
 use super::id_runs::RunFiles;
 use super::packs::{Copies, Extent, PackStore};
 
-/// Files that are open at a time: the month that is closed, its corrections, and what readers look up. So memory does
-/// not grow with the months that are kept.
-const OPEN_MAX: usize = 8;
+/// Files that may be open at a time. Opening one reads through it, and a reader of a customer's history visits all its
+/// months in turn, so ten years of them stay open.
+const OPEN_MAX: usize = 128;
+
+/// Packs of the open files, which take about 64 MB of memory.
+const OPEN_PACKS_MAX: usize = 4_000_000;
+
+/// Files that stay open however many packs they have: the month that is closed, its corrections, and what is being read.
+const OPEN_MIN: usize = 8;
 
 /// Contents of closed cycles. Methods may block.
 pub trait BillStore: Send + Sync + 'static {
@@ -92,7 +99,7 @@ fn length(content: &Option<Bytes>) -> usize {
     content.as_ref().map_or(0, Bytes::len)
 }
 
-/// On disk, a file a cycle, of which few are open.
+/// On disk, a file a cycle, of which the most recently used are open.
 pub struct DiskBills {
     folder: PathBuf,
     disk: DiskAccess,
@@ -162,8 +169,10 @@ impl DiskBills {
     fn close_unused(&self) -> io::Result<()> {
         let mut open: Vec<Arc<Cycle>> = self.cycles.lock().values().cloned().collect();
         open.retain(|cycle| cycle.store.try_lock().is_none_or(|store| store.is_some()));
-        open.sort_by_key(|cycle| cycle.used.load(Ordering::Relaxed));
-        for cycle in &open[..open.len().saturating_sub(OPEN_MAX)] {
+        open.sort_by_cached_key(|cycle| Reverse(cycle.used.load(Ordering::Relaxed)));
+        let packs = |cycle: &Arc<Cycle>| Some(cycle.store.try_lock()?.as_ref()?.count());
+        let kept = files_kept(open.iter().map(|cycle| packs(cycle).unwrap_or(0)));
+        for cycle in open.iter().skip(kept) {
             let Some(mut store) = cycle.store.try_lock() else { continue };
             if store.as_ref().is_some_and(|open| Arc::strong_count(open) == 1) {
                 if let Some(closed) = &*store {
@@ -174,6 +183,16 @@ impl DiskBills {
         }
         Ok(())
     }
+}
+
+/// How many files stay open, given their numbers of packs from the most recently used on.
+fn files_kept(packs: impl Iterator<Item = usize>) -> usize {
+    let mut sum = 0;
+    let fits = |packs: &usize| {
+        sum += packs;
+        sum <= OPEN_PACKS_MAX
+    };
+    packs.take_while(fits).count().clamp(OPEN_MIN, OPEN_MAX)
 }
 
 impl BillStore for DiskBills {
@@ -292,9 +311,12 @@ mod tests {
 
     use super::*;
 
-    fn content(month: u8, slot: u16) -> (ContentId, Bytes) {
+    fn content(month: u16, slot: u16) -> (ContentId, Bytes) {
         let bytes = Bytes::from(format!("{month} {slot}"));
-        let (cycle, hash) = (format!("2024-{month:02}").parse().unwrap(), *blake3::hash(&bytes).as_bytes());
+        let (cycle, hash) = (
+            format!("{}-{:02}", 2024 + (month - 1) / 12, (month - 1) % 12 + 1).parse().unwrap(),
+            *blake3::hash(&bytes).as_bytes(),
+        );
         (ContentId { cycle, slot: Slot(slot), hash }, bytes)
     }
 
@@ -324,14 +346,20 @@ mod tests {
     }
 
     #[test]
-    fn few_files_are_open_whatever_the_number_of_months() {
+    fn files_with_many_packs_are_closed_sooner() {
+        let kept = |packs: usize| files_kept(std::iter::repeat_n(packs, 200));
+        assert_eq!([10, 100_000, 9_000_000].map(kept), [128, 40, 8]);
+    }
+
+    #[test]
+    fn ten_years_stay_open_and_older_files_are_closed() {
         let folder = tempfile::tempdir().unwrap();
         let store = DiskBills::open(folder.path(), DiskAccess::of(folder.path())).unwrap();
-        for month in 1..=12 {
+        let open = || store.cycles.lock().values().filter(|cycle| cycle.store.lock().is_some()).count();
+        for month in 1..=132 {
             store.put(vec![content(month, 1)]).unwrap();
+            assert_eq!(open(), usize::from(month).min(128));
         }
-        let open = store.cycles.lock().values().filter(|cycle| cycle.store.lock().is_some()).count();
-        assert!(open <= OPEN_MAX, "{open} are open");
         let (id, bytes) = content(1, 1);
         assert_eq!(store.get(&id).unwrap(), Some(bytes), "it was flushed when it was closed");
     }

@@ -299,6 +299,11 @@ impl PackStore {
         Ok(hashes)
     }
 
+    /// The number of packs, whose positions are in memory.
+    pub fn count(&self) -> usize {
+        self.packs.read().values().map(Vec::len).sum()
+    }
+
     fn packs_of(&self, slot: Slot) -> Vec<Pack> {
         self.packs.read().get(&slot).cloned().unwrap_or_default()
     }

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::text::is_same_text;
 use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
-use reckoner_shard::usage::series::{Dimensions, is_same_text};
+use reckoner_shard::usage::series::Dimensions;
 
 use crate::files::written::RecordView;
 

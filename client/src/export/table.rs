@@ -1,6 +1,7 @@
 //! Rows with typed cells, and their form as CSV.
 
 use reckoner_shard::base::money::{Money, Quantity, Rate};
+use reckoner_shard::base::text::is_same_text;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 
 /// What a column holds.
@@ -43,13 +44,18 @@ impl Row {
     }
 
     pub fn set(&mut self, name: &str, value: impl Into<Cell>) -> &mut Row {
-        let at = self.columns.iter().position(|(own, _)| *own == name).expect("the dataset has this column");
+        let at = self.position(name).expect("the dataset has this column");
         self.cells[at] = value.into();
         self
     }
 
     pub fn get(&self, name: &str) -> Option<&Cell> {
-        self.columns.iter().position(|(own, _)| *own == name).map(|at| &self.cells[at])
+        self.position(name).map(|at| &self.cells[at])
+    }
+
+    #[inline]
+    fn position(&self, name: &str) -> Option<usize> {
+        self.columns.iter().position(|(own, _)| is_same_text(own, name))
     }
 }
 

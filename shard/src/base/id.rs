@@ -137,6 +137,13 @@ name_id!(
     "producer"
 );
 
+impl From<ClauseId> for SkuId {
+    /// The item that a clause charges has the clause as its SKU.
+    fn from(clause: ClauseId) -> SkuId {
+        SkuId(clause.0)
+    }
+}
+
 /// A shard: one Raft group. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -15,6 +15,7 @@ pub mod refusal;
 pub(crate) mod schema;
 pub mod sorted_map;
 pub mod spelling;
+pub mod text;
 pub mod time;
 pub mod wide;
 pub mod work;

@@ -52,7 +52,7 @@ fn long_number(out: &mut Vec<u8>, value: u64) {
 /// The bytes of a number, and how many of them count; `None` where it needs more than eight. It spreads seven bits to
 /// a byte without a loop: amounts have six to eight bytes, and a bill has a hundred of them.
 #[inline(always)]
-fn varint(value: u64) -> Option<([u8; 8], usize)> {
+pub(super) fn varint(value: u64) -> Option<([u8; 8], usize)> {
     if value >> 56 != 0 {
         return None;
     }

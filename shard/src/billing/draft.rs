@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use super::adjustments::returned::ReturnedCharge;
 use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
+use super::charge_names::ChargeNames;
 use super::clauses::derived::{DerivedLine, derived};
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
@@ -16,6 +17,7 @@ use super::rating::usage_stage::{ChargeReason, PricedSeries};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, checked_sum};
+use crate::base::text::is_same_text;
 use crate::base::time::{CycleId, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
 use crate::contract::document_scope::Per;
@@ -25,7 +27,7 @@ use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::RoundingAt;
 use crate::pricing::order::Stage;
 use crate::pricing::rounding::RoundingRule;
-use crate::usage::series::SeriesKey;
+use crate::usage::series::{Dimensions, SeriesKey};
 
 /// Searching this many charges is faster than an index of them.
 const CHARGES_SEARCHED_MAX: usize = 16;
@@ -44,11 +46,7 @@ pub struct Draft<'a> {
     pub has_unpriced: bool,
     /// Of each item: what earlier stages left to be paid.
     pub net: Vec<Money>,
-    /// Of each item: what the stages so far came to. A clause looks at these and never at all lines before it, so that
-    /// a fold grows with series x clauses.
-    sums: Vec<SmallVec<[StageSum; 1]>>,
-    /// Of each item: the ids of the lines that its price or its fees charged.
-    charged: Vec<SmallVec<[u32; 4]>>,
+    by_item: Vec<ItemLines>,
     /// Of usage lines, by their ids: what private rates changed of their amounts, and what commitments on usage added.
     repriced: BTreeMap<u32, Money>,
     overage: BTreeMap<u32, Money>,
@@ -66,6 +64,16 @@ pub struct Draft<'a> {
     pub returned_tallies: Vec<ReturnedTally<'a>>,
     /// The items of `year to date` lines of clauses, each with the items that a later clause must hold to count it.
     pub year_to_date: BTreeMap<usize, Vec<usize>>,
+}
+
+/// The lines of one item so far.
+#[derive(Default)]
+struct ItemLines {
+    /// Their sums by stage. A clause looks at these and never at all lines before it, so that a fold grows with series
+    /// x clauses.
+    sums: SmallVec<[StageSum; 1]>,
+    /// The ids of those that its price or its fees charged.
+    charged: SmallVec<[u32; 4]>,
 }
 
 /// What a percentage of the bill, charged on an item of its own, comes to for one other item.
@@ -104,8 +112,7 @@ impl<'a> Draft<'a> {
             lines: Vec::new(),
             has_unpriced: false,
             net: Vec::new(),
-            sums: Vec::new(),
-            charged: Vec::new(),
+            by_item: Vec::new(),
             repriced: BTreeMap::new(),
             overage: BTreeMap::new(),
             waived: BTreeMap::new(),
@@ -118,14 +125,16 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Makes room for this many series and usage lines, and for what clauses add to a small bill.
-    pub(in crate::billing) fn reserve(&mut self, series: usize, lines: usize) {
+    /// With room for this many series and usage lines, and for what clauses add to a small bill.
+    pub(in crate::billing) fn with_room(payer: &'a AccountId, series: usize, lines: usize) -> Draft<'a> {
         let more = series.min(16) + 1;
-        self.items.reserve_exact(series);
-        self.net.reserve_exact(series + more);
-        self.sums.reserve_exact(series + more);
-        self.charged.reserve_exact(series + more);
-        self.lines.reserve_exact(lines + more);
+        Draft {
+            items: Vec::with_capacity(series),
+            net: Vec::with_capacity(series + more),
+            by_item: Vec::with_capacity(series + more),
+            lines: Vec::with_capacity(lines + more),
+            ..Draft::new(payer)
+        }
     }
 
     /// The place of a payer's draft, made where the payer has none.
@@ -163,36 +172,45 @@ impl<'a> Draft<'a> {
 
     fn begin_item(&mut self) {
         self.net.push(Money::ZERO);
-        self.sums.push(SmallVec::new());
-        self.charged.push(SmallVec::new());
+        self.by_item.push(ItemLines::default());
     }
 
     /// Adds a line to an item; its id is filled in here.
-    pub fn add(&mut self, item: usize, mut line: Line) -> Result<(), FoldError> {
+    pub fn add(&mut self, item: usize, line: Line) -> Result<(), FoldError> {
+        self.add_with(item, || line)
+    }
+
+    /// The same for a line that is made in its place, which saves copying it twice.
+    #[inline(always)]
+    pub fn add_with(&mut self, item: usize, line: impl FnOnce() -> Line) -> Result<(), FoldError> {
         if self.lines.len() >= LINES_MAX {
             return Err(FoldError::TooManyLines { payer: self.payer.clone() });
         }
-        line.id = self.lines.len() as u32 + 1;
-        line.item = Some(item as u32);
-        self.count(item, &line)
-            .ok_or_else(|| FoldError::Overflow { what: format!("the net amount of payer {}", self.payer) })?;
-        if matches!(line.source, Source::Price { .. } | Source::PricePart { .. } | Source::Fee { .. }) {
-            self.charged[item].push(line.id);
-        }
-        self.lines.push(line);
-        Ok(())
+        self.lines.extend(std::iter::once_with(line));
+        self.count_last(item)
+            .ok_or_else(|| FoldError::Overflow { what: format!("the net amount of payer {}", self.payer) })
     }
 
-    /// Adds a line to the sums. `None` on overflow.
-    fn count(&mut self, item: usize, line: &Line) -> Option<()> {
+    /// Numbers the last line, and adds it to the sums of its item. `None` on overflow.
+    #[inline(never)]
+    fn count_last(&mut self, item: usize) -> Option<()> {
+        let (id, line, ItemLines { sums, charged }) =
+            (self.lines.len() as u32, self.lines.last_mut()?, &mut self.by_item[item]);
+        (line.id, line.item) = (id, Some(item as u32));
+        if matches!(line.source, Source::Price { .. } | Source::PricePart { .. } | Source::Fee { .. }) {
+            charged.push(id);
+        }
+
         self.net[item] = self.net[item].checked_add(line.amount)?;
         let drawn = matches!(line.source, Source::Clause { drawn: true, .. });
-        match self.sums[item].iter_mut().find(|own| (own.stage, own.drawn) == (line.stage, drawn)) {
-            Some(own) => own.amount = own.amount.checked_add(line.amount)?,
+        let first = StageSum { stage: line.stage, drawn, amount: line.amount };
+        match sums.iter().position(|own| (own.stage, own.drawn) == (line.stage, drawn)) {
+            Some(at) => sums[at].amount = sums[at].amount.checked_add(line.amount)?,
+            None if sums.is_empty() => *sums = SmallVec::from_buf([first]),
             None => {
                 // Most items have few stages, and a large bill has millions of items.
-                self.sums[item].reserve_exact(1);
-                self.sums[item].push(StageSum { stage: line.stage, drawn, amount: line.amount });
+                sums.reserve_exact(1);
+                sums.push(first);
             }
         }
         let changes = match line.stage {
@@ -209,7 +227,7 @@ impl<'a> Draft<'a> {
 
     /// What some stages came to on an item. `None` on overflow.
     pub fn sum(&self, item: usize, of: impl Fn(&StageSum) -> bool) -> Option<Money> {
-        checked_sum(self.sums[item].iter().filter(|own| of(own)).map(|own| own.amount))
+        checked_sum(self.by_item[item].sums.iter().filter(|own| of(own)).map(|own| own.amount))
     }
 
     /// What comes back of a clause's tallies of one kind.
@@ -219,12 +237,12 @@ impl<'a> Draft<'a> {
 
     /// Whether an item has any line.
     pub fn has_lines(&self, item: usize) -> bool {
-        !self.sums[item].is_empty()
+        !self.by_item[item].sums.is_empty()
     }
 
     /// The lines that the price or the fees of an item charged.
     pub fn charged(&self, item: usize) -> impl Iterator<Item = &Line> {
-        self.charged[item].iter().map(|id| &self.lines[*id as usize - 1])
+        self.by_item[item].charged.iter().map(|id| &self.lines[*id as usize - 1])
     }
 
     /// Adds a line of a charge, which becomes an item with its first line; answers that item.
@@ -235,8 +253,22 @@ impl<'a> Draft<'a> {
         clause: &ClauseId,
         line: Line,
     ) -> Result<usize, FoldError> {
-        let is_it =
-            |own: &Charge| own.series.service == service && own.clause == *clause && own.series.account == *account;
+        let dimensions = || SeriesKey::new(account.clone(), service, clause.as_str(), "", "", Vec::new()).dimensions;
+        let item = self.charged_item((account, service, clause), line.stage, dimensions);
+        self.add(item, line)?;
+        Ok(item)
+    }
+
+    /// The item of a charge, which is begun if it is new.
+    pub(in crate::billing) fn charged_item(
+        &mut self,
+        (account, service, clause): (&AccountId, &str, &ClauseId),
+        stage: Stage,
+        dimensions: impl FnOnce() -> Arc<Dimensions>,
+    ) -> usize {
+        let is_it = |own: &Charge| {
+            is_same_text(&own.series.service, service) && own.clause == *clause && own.series.account == *account
+        };
         let index = match self.charges.iter().take(CHARGES_SEARCHED_MAX).position(is_it) {
             Some(index) => index,
             None if self.charges.len() < CHARGES_SEARCHED_MAX => self.charges.len(),
@@ -246,15 +278,13 @@ impl<'a> Draft<'a> {
             }
         };
         if index == self.charges.len() {
-            let series = SeriesKey::new(account.clone(), service, clause.as_str(), "", "", Vec::new());
-            self.charges.push(Charge { series, clause: clause.clone(), stage: line.stage });
+            let series = SeriesKey { account: account.clone(), dimensions: dimensions() };
+            self.charges.push(Charge { series, clause: clause.clone(), stage });
         }
         if self.items.len() + index == self.net.len() {
             self.begin_item();
         }
-        let item = self.items.len() + index;
-        self.add(item, line)?;
-        Ok(item)
+        self.items.len() + index
     }
 
     /// Takes something from a balance. `None` on overflow.
@@ -316,24 +346,27 @@ pub struct Terms<'a> {
     pub interim: bool,
     /// Those that are a bill of their own are in it.
     pub own_shortfalls: bool,
+    pub charge_names: &'a ChargeNames,
 }
 
 impl<'a> Terms<'a> {
+    #[inline]
     pub fn subject<'d>(&'d self, draft: &'d Draft<'_>, item: usize) -> Subject<'d> {
         match draft.items.get(item) {
             Some(index) => subject_of(self.catalogue, &self.used[*index]),
-            None => {
-                let charge = &draft.charges[item - draft.items.len()];
-                let group = self.hierarchy.group_of(&charge.series.account, self.cycle);
-                Subject {
-                    sku: charge.clause.as_str(),
-                    dimensions: &charge.series.dimensions,
-                    account: charge.series.account.as_str(),
-                    group: group.map_or("", |group| group.as_str()),
-                    payer: draft.payer.as_str(),
-                    at: Timestamp(self.input.period().until.0 - 1),
-                }
-            }
+            None => self.subject_of_charge(draft, &draft.charges[item - draft.items.len()]),
+        }
+    }
+
+    fn subject_of_charge<'d>(&'d self, draft: &'d Draft<'_>, charge: &'d Charge) -> Subject<'d> {
+        let group = self.hierarchy.group_of(&charge.series.account, self.cycle);
+        Subject {
+            sku: charge.clause.as_str(),
+            dimensions: &charge.series.dimensions,
+            account: charge.series.account.as_str(),
+            group: group.map_or("", |group| group.as_str()),
+            payer: draft.payer.as_str(),
+            at: Timestamp(self.input.period().until.0 - 1),
         }
     }
 
@@ -547,6 +580,7 @@ impl<'a> Terms<'a> {
     }
 }
 
+#[inline]
 fn subject_of<'d>(catalogue: &'d Catalogue, used: &'d PricedSeries<'_>) -> Subject<'d> {
     Subject {
         sku: catalogue.sku(used.sku).id.as_str(),
@@ -565,6 +599,9 @@ pub fn narrowest<'a>(
     catalogue: &Catalogue,
     used: &[PricedSeries<'_>],
 ) -> BTreeMap<&'a Arc<str>, Vec<Granularity>> {
+    if contract.clauses.iter().all(|clause| clause.exclusive_group.is_none()) {
+        return BTreeMap::new();
+    }
     let groups: BTreeSet<&Arc<str>> =
         contract.clauses.iter().filter_map(|clause| clause.exclusive_group.as_ref()).collect();
     let of_series = |group: &Arc<str>| {

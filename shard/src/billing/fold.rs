@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use smallvec::{SmallVec, smallvec};
+
 use super::adjustments::paid_terms::{exchange_of, return_taxes};
 use super::adjustments::payments::PaymentNotes;
 use super::adjustments::return_stage::{Returns, give_back};
@@ -14,6 +16,7 @@ use super::annual::year_ladders::{YearLadders, year_of_fold};
 use super::body::bill::{
     BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
 };
+use super::charge_names::ChargeNames;
 use super::clauses::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
 use super::input::{FoldError, FoldInput};
@@ -21,11 +24,10 @@ use super::plans::fees::{self, Fees};
 use super::plans::grants::Grant;
 use super::plans::plan_terms::{PlanTerms, expand};
 use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
-use super::rating::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
-use crate::base::id::{AccountId, SkuId};
+use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge};
+use super::usage_lines::begin_drafts;
 use crate::base::money::{Money, Quantity, checked_sum};
-use crate::contract::balance::BalanceKind;
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Clause, Contract};
 use crate::pricing::order::Stage;
 use crate::pricing::rounding::RoundingRule;
 
@@ -42,26 +44,30 @@ pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsL
     let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
     let (expanded, plans) = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle)).unzip();
     let plans = plans.unwrap_or_default();
-    let (bodies, left) = fold_under(input, expanded.as_ref().or(contract), &plans)?;
+    let (bodies, left) = fold_under(input, (expanded.as_ref().or(contract), &plans), &ChargeNames::default())?;
     Ok((bodies, plans.grants.into_iter().zip(left).collect()))
 }
 
 /// Folds under a contract that is in force and has its plans expanded.
 pub(super) fn fold_under<'a>(
     input: &FoldInput<'a>,
-    contract: Option<&'a Contract>,
-    plans: &'a PlanTerms,
+    (contract, plans): (Option<&'a Contract>, &'a PlanTerms),
+    charge_names: &ChargeNames,
 ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     let sized = sized_series(input);
     let mut counters = with_sizes(input, &sized);
     let gathered = gather(input, (contract, plans), &mut counters)?;
+    let subscriber = contract.filter(|contract| !contract.subscriptions.is_empty());
     let mut idle_series = gathered.homes(input);
-    idle_series.extend(contract.map_or_else(Vec::new, |contract| fees::idle_series(input, contract)));
-    idle_series.extend(year_pools(input));
-    idle_series.extend(year_returns::idle_series(input));
+    if let Some(contract) = subscriber {
+        idle_series.extend(fees::idle_series(input, contract));
+    }
+    if catalogue.yearly_prices().next().is_some() {
+        idle_series.extend(year_pools(input).into_iter().chain(year_returns::idle_series(input)));
+    }
     let RatingInput { used, selectors, unpriced } = gathered.with_idle(&idle_series, input);
-    let spans = contract.map_or_else(BTreeMap::new, |contract| fees::spans(input, contract, &used));
+    let spans = subscriber.map_or_else(BTreeMap::new, |contract| fees::spans(input, contract, &used));
     let context = ChargeContext {
         root: &hierarchy.root,
         cycle,
@@ -74,23 +80,10 @@ pub(super) fn fold_under<'a>(
         ladders: YearLadders::new(input),
     };
     let mut charged = charge(catalogue, &context, &used, &selectors, &counters)?;
-    let mut tallies = Tallies::of(input);
-    let Fees { charges, mut returned } =
-        contract.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, &used, &mut tallies))?;
-    charged.add(charges);
-
-    // What earlier bills charged comes back as it was paid.
-    let overflow = || FoldError::Overflow { what: "the credit for earlier charges".to_owned() };
-    let taken_back = std::mem::take(&mut charged.taken_back);
-    let YearReturns { charges, parts, draws } =
-        year_returns(input, &used, taken_back, &mut tallies).ok_or_else(overflow)?;
-    returned.extend(parts);
-    charged.draws.extend(draws);
-    let returns = give_back(input, &used, returned, charges).ok_or_else(overflow)?;
-    let Returns { charges, draws, in_money, settled } = returns;
-    charged.add(charges);
-    charged.draws.extend(draws);
-    charged.returned = in_money;
+    let (settled, tallies) = match subscriber.is_some() || !charged.taken_back.is_empty() {
+        true => add_fees_and_returns(input, subscriber, &used, &mut charged)?,
+        false => Default::default(),
+    };
     let stages = contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages);
     let mut unpriced = unpriced;
     for (index, reason) in &charged.dropped {
@@ -100,8 +93,8 @@ pub(super) fn fold_under<'a>(
         let (series, meter, reason) = (used.series.clone(), meter.id.clone(), *reason);
         unpriced.entry(used.payer).or_default().push(UnpricedUsage { series, meter, counted, reason });
     }
-    let mut drafts = drafts(&used, &mut charged, unpriced.keys().copied())?;
-    take_back(input, tallies.returned, &mut drafts).ok_or_else(overflow)?;
+    let mut drafts = begin_drafts(&used, &mut charged, unpriced.keys().copied())?;
+    take_back(input, tallies, &mut drafts).ok_or_else(credit_overflow)?;
     let paid_overflow = || FoldError::Overflow { what: "the amount paid for creditable charges".to_owned() };
     let notes = |terms| PaymentNotes { input, used: &used, year: context.year, terms };
     if let Some(contract) = contract {
@@ -121,8 +114,11 @@ pub(super) fn fold_under<'a>(
             input,
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
+            charge_names,
         };
-        for stage in stages.iter().filter(|stage| !matches!(stage, Stage::Usage | Stage::Rounding)) {
+        let bit = |stage: &Stage| 1u32 << *stage as u32;
+        let with_clauses = contract.clauses.iter().flat_map(Clause::stages).fold(0, |all, stage| all | bit(stage));
+        for stage in stages.iter().filter(|stage| with_clauses & bit(stage) != 0 && **stage != Stage::Rounding) {
             terms.apply(*stage, &mut drafts)?;
         }
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;
@@ -137,14 +133,50 @@ pub(super) fn fold_under<'a>(
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
-    let pools = charged.pools.into_iter().map(|pool| (Some(pool), None)).collect();
-    let mut builder = BillBuilder { input, contract, stages, used: &used, quantities: &charged.quantities, pools };
-    let mut bodies = Vec::with_capacity(drafts.len());
-    while let Some(draft) = drafts.pop() {
-        bodies.push(builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft, drafts.is_empty())?);
+    let (numbers, pools) = (smallvec![None; charged.pools.len()], &mut charged.pools);
+    let quantities = &charged.quantities;
+    let mut builder = BillBuilder { input, contract, stages, used: &used, quantities, pools, numbers };
+    let (count, mut bodies) = (drafts.len(), Vec::with_capacity(drafts.len()));
+    for draft in &mut drafts {
+        let is_last = bodies.len() + 1 == count;
+        bodies.push(builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft, is_last)?);
     }
-    bodies.reverse();
     Ok((bodies, charged.grants_left))
+}
+
+/// Lines that say to whom a return goes, by their series, and the tallies that come back.
+type Settlement<'a> = (Vec<(usize, Line)>, Vec<ReturnedTally<'a>>);
+
+/// Adds the fees of subscriptions to the charges. Earlier charges that come back are added as they were paid.
+fn add_fees_and_returns<'a: 'c, 'c>(
+    input: &FoldInput<'a>,
+    contract: Option<&'a Contract>,
+    used: &[PricedSeries<'_>],
+    charged: &mut UsageCharges<'c>,
+) -> Result<Settlement<'a>, FoldError> {
+    let mut tallies = Tallies::of(input);
+    let Fees { charges, mut returned } =
+        contract.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, used, &mut tallies))?;
+    charged.add(charges);
+    if returned.is_empty() && charged.taken_back.is_empty() {
+        return Ok((Vec::new(), tallies.returned));
+    }
+
+    let taken_back = std::mem::take(&mut charged.taken_back);
+    let YearReturns { charges, parts, draws } =
+        year_returns(input, used, taken_back, &mut tallies).ok_or_else(credit_overflow)?;
+    returned.extend(parts);
+    charged.draws.extend(draws);
+    let returns = give_back(input, used, returned, charges).ok_or_else(credit_overflow)?;
+    let Returns { charges, draws, in_money, settled } = returns;
+    charged.add(charges);
+    charged.draws.extend(draws);
+    charged.returned = in_money;
+    Ok((settled, tallies.returned))
+}
+
+fn credit_overflow() -> FoldError {
+    FoldError::Overflow { what: "the credit for earlier charges".to_owned() }
 }
 
 /// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.
@@ -158,86 +190,6 @@ fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts:
     Some(())
 }
 
-/// A draft for each payer, with its usage lines, which the charges become.
-fn drafts<'a>(
-    used: &[PricedSeries<'a>],
-    charged: &mut UsageCharges<'a>,
-    with_unpriced: impl Iterator<Item = &'a AccountId>,
-) -> Result<Vec<Draft<'a>>, FoldError> {
-    // Series of one payer mostly follow each other. Count them first, so that one allocation holds their lines.
-    let mut drafts: Vec<Draft<'a>> = Vec::with_capacity(1);
-    let (mut sizes, mut rest, mut until) = (Vec::new(), &charged.charges[..], 0);
-    for run in used.chunk_by(|one, next| std::ptr::eq(one.payer, next.payer)) {
-        until += run.len();
-        let lines = rest.partition_point(|charge| charge.item < until);
-        rest = &rest[lines..];
-        sizes.push((run[0].payer, run.len(), lines));
-    }
-    sizes.sort_unstable();
-    for runs in sizes.chunk_by(|one, next| one.0 == next.0) {
-        let (series, lines) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.1, sum.1 + run.2));
-        drafts.push_mut(Draft::new(runs[0].0)).reserve(series, lines);
-    }
-
-    // Charges come in the order of their series, so one pass turns them into lines.
-    let mut charges = std::mem::take(&mut charged.charges).into_iter();
-    let mut at = 0;
-    for (index, used) in used.iter().enumerate() {
-        let count = charges.as_slice().iter().take_while(|charge| charge.item == index).count();
-        if count == 0 && (!used.measured.is_used() || charged.dropped.contains_key(&index)) {
-            continue;
-        }
-        if !std::ptr::eq(drafts[at].payer, used.payer) {
-            at = Draft::index_of(used.payer, &mut drafts);
-        }
-        let draft = &mut drafts[at];
-        let item = draft.begin(index);
-        for charge in charges.by_ref().take(count) {
-            let line = Line {
-                id: 0,
-                stage: Stage::Usage,
-                item: None,
-                source: charge.source,
-                quantity: charge.quantity.map(Quantity),
-                rate: charge.rate,
-                amount: Money(charge.amount),
-                pool: charge.pool,
-                slice: None,
-            };
-            draft.add(item, line)?;
-        }
-    }
-    drafts.retain(|draft| !draft.items.is_empty());
-
-    // A payer without usage may still need a bill.
-    for own in std::mem::take(&mut charged.returned) {
-        draft_of(own.payer, &mut drafts).returned.push(own);
-    }
-    for payer in with_unpriced {
-        draft_of(payer, &mut drafts).has_unpriced = true;
-    }
-
-    // That a year is settled is noted also where its last cycle charges nothing: on any bill that there is.
-    let is_note = |draw: &&Draw<'_>| draw.balance.kind == BalanceKind::PoolMinimum;
-    let (notes, others): (Vec<_>, Vec<_>) = charged.draws.iter().partition(is_note);
-    for draw in &others {
-        draft_of(draw.payer, &mut drafts);
-    }
-    let any = drafts.first().map(|draft| draft.payer).or_else(|| notes.iter().map(|draw| draw.payer).min());
-    for draw in others.into_iter().chain(notes) {
-        let has_draft = drafts.binary_search_by(|draft| draft.payer.cmp(draw.payer)).is_ok();
-        let draft = draft_of(if has_draft { draw.payer } else { any.unwrap_or(draw.payer) }, &mut drafts);
-        let overflow = || FoldError::Overflow { what: format!("balance {}", draw.balance) };
-        draft.draw(&draw.balance, draw.before, draw.amount).ok_or_else(overflow)?;
-    }
-    Ok(drafts)
-}
-
-fn draft_of<'a, 'd>(payer: &'a AccountId, drafts: &'d mut Vec<Draft<'a>>) -> &'d mut Draft<'a> {
-    let at = Draft::index_of(payer, drafts);
-    &mut drafts[at]
-}
-
 /// What all bodies of a hierarchy share.
 struct BillBuilder<'a> {
     input: &'a FoldInput<'a>,
@@ -245,19 +197,25 @@ struct BillBuilder<'a> {
     stages: &'a [Stage],
     used: &'a [PricedSeries<'a>],
     quantities: &'a [i128],
-    /// Each with its number on the bill that is being built, if that has it.
-    pools: Vec<(Option<SharedPool>, Option<u32>)>,
+    pools: &'a mut [SharedPool],
+    /// The number of each pool on the bill that is being built, if that has it.
+    numbers: SmallVec<[Option<u32>; 8]>,
 }
 
 impl BillBuilder<'_> {
-    fn body(&mut self, unpriced: Vec<UnpricedUsage>, draft: Draft<'_>, is_last: bool) -> Result<BillBody, FoldError> {
+    fn body(
+        &mut self,
+        unpriced: Vec<UnpricedUsage>,
+        draft: &mut Draft<'_>,
+        is_last: bool,
+    ) -> Result<BillBody, FoldError> {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
-        let Draft { payer, items, charges, mut lines, net, balances, .. } = draft;
+        let (payer, mut lines) = (draft.payer, std::mem::take(&mut draft.lines));
         let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
 
         // The exact total becomes the payable by conversion or by rounding.
         let total = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
-        let by_item = checked_sum(net).ok_or_else(overflow)?;
+        let by_item = checked_sum(draft.net.iter().copied()).ok_or_else(overflow)?;
         assert!(total == by_item, "lines and items sum to the same total");
         let exchange = exchange_of(self.input, payer);
         let payable = match &exchange {
@@ -269,6 +227,13 @@ impl BillBuilder<'_> {
         assert!(whole == due, "all lines sum to the payable, or to what is converted");
 
         let pools = self.pools_of(&mut lines, is_last);
+        let mut items = Vec::with_capacity(draft.net.len());
+        items.extend(draft.items.iter().map(|index| self.item(*index)));
+        items.extend(draft.charges.drain(..).map(item_of));
+        let balances = match draft.balances.is_empty() {
+            true => Vec::new(),
+            false => std::mem::take(&mut draft.balances).into_values().collect(),
+        };
         Ok(BillBody {
             root: hierarchy.root.clone(),
             payer: payer.clone(),
@@ -289,11 +254,11 @@ impl BillBuilder<'_> {
             stages: self.stages.to_vec(),
             difference: None,
             refund: None,
-            items: items.into_iter().map(|index| self.item(index)).chain(charges.into_iter().map(item_of)).collect(),
+            items,
             pools,
             lines,
             unpriced,
-            balances: balances.into_values().collect(),
+            balances,
             total,
             already_refunded: Money::ZERO,
             payable,
@@ -302,20 +267,30 @@ impl BillBuilder<'_> {
 
     /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.
     fn pools_of(&mut self, lines: &mut [Line], is_last: bool) -> Vec<SharedPool> {
-        let (mut pools, mut listed) = (Vec::new(), Vec::new());
-        for index in lines.iter_mut().filter_map(|line| line.pool.as_mut()) {
-            let (pool, number) = &mut self.pools[*index as usize];
-            if number.is_none() {
-                *number = Some(pools.len() as u32);
-                pools.extend(if is_last { pool.take() } else { pool.clone() });
-                listed.extend((!is_last).then_some(*index as usize));
-            }
-            *index = number.unwrap_or_default();
+        if self.pools.is_empty() {
+            return Vec::new();
         }
-        listed.into_iter().for_each(|index| self.pools[index].1 = None);
-        pools
+        let mut listed = SmallVec::<[usize; 8]>::new();
+        for index in lines.iter_mut().filter_map(|line| line.pool.as_mut()) {
+            let at = *index as usize;
+            *index = *self.numbers[at].get_or_insert_with(|| {
+                listed.push(at);
+                listed.len() as u32 - 1
+            });
+        }
+        let own = |at: &usize| {
+            self.numbers[*at] = None;
+            let pool = &mut self.pools[*at];
+            if !is_last {
+                return pool.clone();
+            }
+            let (keys, slices) = (std::mem::take(&mut pool.keys), std::mem::take(&mut pool.slices));
+            SharedPool { id: pool.id.clone(), keys, quantity: pool.quantity, slices }
+        };
+        listed.iter().map(own).collect()
     }
 
+    #[inline]
     fn item(&self, index: usize) -> Item {
         let used = &self.used[index];
         let (meter, sku) = (self.input.catalogue.meter(used.measured.meter), self.input.catalogue.sku(used.sku));
@@ -335,7 +310,7 @@ pub(super) fn item_of(charge: Charge) -> Item {
     Item {
         series: charge.series,
         meter: None,
-        sku: SkuId::new(charge.clause.as_str()).expect("a clause's name is a good name"),
+        sku: charge.clause.into(),
         unit: Arc::default(),
         counted: CounterValue::default(),
         quantity: Quantity::ZERO,

@@ -5,11 +5,13 @@
 pub(crate) mod adjustments;
 pub(crate) mod annual;
 pub(crate) mod body;
+pub(crate) mod charge_names;
 mod clauses;
 pub(crate) mod invoicing;
 pub(crate) mod plans;
 pub(crate) mod prepared;
 mod rating;
+mod usage_lines;
 pub(crate) mod v1;
 
 pub use adjustments::{paid_terms, refund, return_stage, returned};

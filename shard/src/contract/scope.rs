@@ -99,7 +99,13 @@ impl Scope {
         scope
     }
 
+    #[inline]
     pub fn matches(&self, subject: &Subject<'_>) -> bool {
+        !(self.names_service() || self.names_attribute() || self.names_members()) || self.matches_patterns(subject)
+    }
+
+    #[inline(never)]
+    fn matches_patterns(&self, subject: &Subject<'_>) -> bool {
         let used = subject.dimensions;
         one_of(&self.service, &used.service)
             && one_of(&self.sku, subject.sku)

@@ -25,7 +25,7 @@ use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::contract::balance::BalanceKey;
 use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
+use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::pricing::document::Aggregation;
 use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
@@ -167,16 +167,27 @@ impl SlotData {
         (cycle, catalogue): (CycleId, &Catalogue),
         counters: &mut Vec<FoldCounter>,
     ) {
+        // Series of one meter often follow each other.
+        let mut latest: Option<(u16, MeterIndex, bool)> = None;
         for number in series {
+            let row = &self.series.rows[number as usize];
+            let metric = &self.series.metrics[row.metric as usize];
+            let known = latest.filter(|(own, ..)| *own == metric.meter);
+            let keeps = known.map_or_else(|| self.meters[usize::from(metric.meter)].join().is_some(), |own| own.2);
+
             // A meter that keeps observations has one counter a cycle, which may be of nothing.
-            let mut observations = self.observations(number, cycle.ordinal());
+            let mut observations = if keeps { self.observations(number, cycle.ordinal()) } else { Vec::new() };
             let mut cells = self.cells(number, cycle.ordinal());
             let first = cells.next().or_else(|| (!observations.is_empty()).then(Default::default));
             let Some(first) = first else { continue };
-            let meter = catalogue.meter_by_id(self.meter_of(number).id.as_str());
+            let listed = || catalogue.meter_by_id(self.meters[usize::from(metric.meter)].id.as_str());
+            let meter = known.map_or_else(listed, |own| Some(own.1));
             let meter = meter.expect("usage is counted only in cycles whose catalogue version has its meter");
+            latest = Some((metric.meter, meter, keeps));
+            let account = &self.series.members[row.member as usize].account;
             for (bucket, SideCell { value, records }) in std::iter::once(first).chain(cells) {
-                let (series, observations) = (self.series.key_of(number), std::mem::take(&mut observations));
+                let series = SeriesKey { account: account.clone(), dimensions: metric.dimensions.clone() };
+                let observations = std::mem::take(&mut observations);
                 counters.push(FoldCounter { series, meter, bucket, value, records, observations });
             }
         }

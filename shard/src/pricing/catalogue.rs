@@ -439,6 +439,9 @@ pub struct Catalogue {
     pub(super) meter_lookup: Lookup<Lookup<Vec<MeterIndex>>>,
     pub(super) meter_ids: Lookup<MeterIndex>,
     pub(super) sku_ids: Lookup<SkuIndex>,
+    /// The first meter that each SKU prices. This and the next spare a bill a pass over the whole catalogue.
+    pub(super) first_meters: Vec<Option<MeterIndex>>,
+    pub(super) yearly_prices: Vec<PriceIndex>,
 }
 
 impl Catalogue {
@@ -555,19 +558,37 @@ impl Catalogue {
 
     /// A series that a SKU would price, for what is due without one; empty where the SKU does not say.
     pub fn series_of(&self, index: SkuIndex, account: &AccountId) -> Option<(MeterIndex, SeriesKey)> {
-        let listed = self.listed(index);
-        let number = self.meters.iter().position(|meter| meter.skus.contains(&listed))?;
-        let (meter, matches) = (&self.meters[number], &self.sku(index).matches);
+        let number = self.first_meters[self.listed(index).0 as usize]?;
+        let (meter, matches) = (self.meter(number), &self.sku(index).matches);
         let exact = |pattern: &Pattern| pattern.exact().map_or(String::new(), |text| text.to_string());
         let attributes = matches.attributes.iter().map(|(name, pattern)| (name.to_string(), exact(pattern)));
         let (service, usage_type) = (meter.service.to_string(), meter.usage_type.to_string());
         let (operation, region) = (exact(&matches.operation), exact(&matches.region));
         let key = SeriesKey::new(account.clone(), service, usage_type, operation, region, attributes.collect());
-        Some((MeterIndex(number as u32), key))
+        Some((number, key))
     }
 
     pub fn prices(&self) -> &[Price] {
         &self.prices
+    }
+
+    /// Fills in the tables that follow from the finished meters and prices.
+    pub(super) fn index_for_bills(&mut self) {
+        self.first_meters = vec![None; self.skus.len()];
+        for (meter, index) in self.meters.iter().zip(0..) {
+            meter.skus.iter().for_each(|sku| _ = self.first_meters[sku.0 as usize].get_or_insert(MeterIndex(index)));
+        }
+        let yearly = self.prices.iter().zip(0..).filter(|(price, _)| price.period == PoolPeriod::ContractYear);
+        self.yearly_prices = yearly.map(|(_, index)| PriceIndex(index)).collect();
+    }
+
+    /// The prices whose pools last a contract year.
+    pub fn yearly_prices(&self) -> impl Iterator<Item = &Price> {
+        self.yearly_prices.iter().map(|index| self.price(*index))
+    }
+
+    pub fn has_free_pools(&self) -> bool {
+        !self.pools.is_empty()
     }
 
     pub fn price(&self, index: PriceIndex) -> &Price {

@@ -154,6 +154,8 @@ impl Compiler<'_> {
             meter_lookup: Lookup::default(),
             meter_ids: Lookup::default(),
             sku_ids: Lookup::default(),
+            first_meters: Vec::new(),
+            yearly_prices: Vec::new(),
         };
 
         // Index meters and SKUs, and link them to each other and to the free pools.
@@ -197,6 +199,7 @@ impl Compiler<'_> {
         catalogue.plans = self.plans(plan_skus, &mut Lists { meters: &mut meters, skus: &mut skus, prices, ids });
         catalogue.meters = meters;
         catalogue.skus = skus;
+        catalogue.index_for_bills();
         Some(catalogue)
     }
 

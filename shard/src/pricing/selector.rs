@@ -8,6 +8,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::id::{BadId, check_name};
+use crate::base::text::is_same_text;
 
 /// A name, or a name with `*` standing for any run of characters (also none). There is no escape: a name that itself
 /// holds `*` is matched by a pattern like any other.
@@ -54,10 +55,11 @@ impl Pattern {
         }
     }
 
+    #[inline]
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Pattern::Any => true,
-            Pattern::Exact(text) => **text == *name,
+            Pattern::Exact(text) => is_same_text(text, name),
             Pattern::Glob(text) => glob_matches(text, name),
         }
     }

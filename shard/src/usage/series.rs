@@ -14,6 +14,7 @@ use super::chunks::Chunks;
 use super::counter::Meta;
 use super::segment::Definition;
 use crate::base::id::AccountId;
+use crate::base::text::{compare_texts, is_same_text};
 
 /// Series of one slot: at 45 bytes each and a counter, 5 GiB; a slot with more is one hierarchy that no shard can
 /// serve.
@@ -38,17 +39,14 @@ pub struct Dimensions {
     pub attributes: Vec<(String, String)>,
 }
 
-impl Dimensions {
-    fn names(&self) -> [&str; 4] {
-        [&self.service, &self.usage_type, &self.operation, &self.region]
-    }
-}
-
-// This compares the fields in order, as a derived one would, but is fast for empty texts too: see `is_same_text`.
+// This compares the fields in order, as a derived one would, but is faster: see `base::text`.
 impl Ord for Dimensions {
     fn cmp(&self, other: &Dimensions) -> Ordering {
-        let mut names = self.names().into_iter().zip(other.names()).map(|(one, other)| compare_texts(one, other));
-        names.find(|order| order.is_ne()).unwrap_or_else(|| self.attributes.cmp(&other.attributes))
+        compare_texts(&self.service, &other.service)
+            .then_with(|| compare_texts(&self.usage_type, &other.usage_type))
+            .then_with(|| compare_texts(&self.operation, &other.operation))
+            .then_with(|| compare_texts(&self.region, &other.region))
+            .then_with(|| self.attributes.cmp(&other.attributes))
     }
 }
 
@@ -59,7 +57,7 @@ impl PartialOrd for Dimensions {
 }
 
 /// The full name of a series. Its dimensions are read as its own fields: `key.service`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SeriesKey {
     pub account: AccountId,
     /// Shared by all accounts that use the same thing.
@@ -80,6 +78,25 @@ impl SeriesKey {
         let (service, usage_type) = (service.into(), usage_type.into());
         let (operation, region) = (operation.into(), region.into());
         SeriesKey { account, dimensions: Arc::new(Dimensions { service, usage_type, operation, region, attributes }) }
+    }
+}
+
+// As for `Dimensions`, which the series of one slot share.
+impl Ord for SeriesKey {
+    #[inline]
+    fn cmp(&self, other: &SeriesKey) -> Ordering {
+        match compare_texts(self.account.as_str(), other.account.as_str()) {
+            Ordering::Equal if !Arc::ptr_eq(&self.dimensions, &other.dimensions) => {
+                self.dimensions.cmp(&other.dimensions)
+            }
+            order => order,
+        }
+    }
+}
+
+impl PartialOrd for SeriesKey {
+    fn partial_cmp(&self, other: &SeriesKey) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -215,20 +232,6 @@ pub fn dimensions_hash(definition: &Definition<'_>) -> u64 {
 /// A hash of an account with its dimensions, the same whatever their numbers.
 pub fn series_hash(account: &str, dimensions: u64) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(account.as_bytes(), dimensions)
-}
-
-/// Compares texts that are often empty. With AVX-512, the C library takes many times longer to compare an empty
-/// `String`, whose address is not mapped.
-#[inline]
-pub fn is_same_text(one: &str, other: &str) -> bool {
-    one.len() == other.len() && one.bytes().zip(other.bytes()).all(|(one, other)| one == other)
-}
-
-/// Orders texts like `str::cmp`, for the same reason as [`is_same_text`].
-#[inline]
-pub fn compare_texts(one: &str, other: &str) -> Ordering {
-    let different = one.bytes().zip(other.bytes()).find(|(one, other)| one != other);
-    different.map_or_else(|| one.len().cmp(&other.len()), |(one, other)| one.cmp(&other))
 }
 
 fn is_same(dimensions: &Dimensions, definition: &Definition<'_>) -> bool {

@@ -146,6 +146,7 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &Roundin
 
 /// Gives a line its tax, of its base at its rate. Where the base has taxes of `included` in it, a second line takes the
 /// same off again. A tax of nothing has no line. `None` on overflow.
+#[inline]
 pub(in crate::billing) fn tax_lines(
     mut tax: Line,
     included: Option<Rate>,

@@ -52,14 +52,14 @@ impl<'a> PaymentNotes<'a> {
     /// Adds the notes to the balances of bills. `None` on overflow.
     pub fn add(&self, drafts: &mut [Draft<'_>]) -> Option<()> {
         for draft in drafts {
+            let Some(first) = (0..draft.items.len()).find(|item| self.charge_of(draft, *item).is_some()) else {
+                continue;
+            };
             let mut charges: BTreeMap<PaidCharge<'a>, Vec<usize>> = BTreeMap::new();
-            for item in 0..draft.items.len() {
+            for item in first..draft.items.len() {
                 if let Some(charge) = self.charge_of(draft, item) {
                     charges.entry(charge).or_default().push(item);
                 }
-            }
-            if charges.is_empty() {
-                continue;
             }
 
             let paid = self.payments(draft)?;

@@ -20,7 +20,6 @@ use crate::billing::rating::rating_input::IdleSeries;
 use crate::billing::rating::usage_stage::{ChargeReason, Draw, PricedSeries};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::catalogue::Price;
-use crate::pricing::document_pool::PoolPeriod;
 
 /// What earlier cycles were charged for a pool, by the balances that say so, without what was taken back.
 pub(in crate::billing) struct EarlierCharges(pub Vec<(BalanceKey, i128)>);
@@ -50,7 +49,7 @@ pub(in crate::billing) fn idle_series<'a>(input: &FoldInput<'a>) -> Vec<IdleSeri
     let (catalogue, hierarchy, cycle) = (input.catalogue, input.hierarchy, input.cycle);
     let (ladders, year) = (YearLadders::new(input), year_of_fold(input));
     let mut idle_series: Vec<IdleSeries<'a>> = Vec::new();
-    for price in catalogue.prices().iter().filter(|price| price.period == PoolPeriod::ContractYear) {
+    for price in catalogue.yearly_prices() {
         let billed = ladders.billed_before(&price.id, &year, None);
         let mut payers: Vec<&Account> = billed.iter().filter_map(|(key, _)| bearer(input, key)).collect();
         payers.sort_by(|one, other| one.id.cmp(&other.id));

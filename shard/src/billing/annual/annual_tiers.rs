@@ -33,7 +33,7 @@ fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
 /// where the cycle itself used nothing, and where the year did so far it is noted for usage that comes late.
 pub(in crate::billing) fn year_pools<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
     let (catalogue, hierarchy, cycle) = (input.catalogue, input.hierarchy, input.cycle);
-    if !year_of_fold(input).settles {
+    if catalogue.yearly_prices().all(|price| price.minimum.is_zero()) || !year_of_fold(input).settles {
         return Vec::new();
     }
     // The first SKU of each price stands for it.

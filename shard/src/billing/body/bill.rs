@@ -373,6 +373,9 @@ impl UnpricedReason {
 
 /// What a hierarchy's bills of one cycle use of balances, by name.
 pub fn postings(bodies: &[BillBody]) -> Vec<Posting> {
+    if bodies.iter().all(|body| body.balances.is_empty()) {
+        return Vec::new();
+    }
     let drawn = drawn(bodies, |_| true).into_iter().filter(|(_, amount)| !amount.is_zero());
     drawn.map(|(balance, amount)| Posting { balance, amount }).collect()
 }

@@ -1,10 +1,11 @@
 //! What the encoding of bills is made of.
 
 use super::*;
-use crate::base::money::Money;
+use crate::base::money::{Money, Rate};
 use crate::base::time::CycleId;
-use crate::billing::body::bill::CounterValue;
+use crate::billing::body::bill::{CounterValue, Source};
 use crate::billing::body::wire::{Figures, narrow, stage_number, stage_of, wide};
+use crate::usage::series::SeriesKey;
 
 #[test]
 fn integers_of_any_size_and_sign_come_back() {
@@ -119,4 +120,34 @@ fn the_encoder_writes_every_field_as_the_messages_do() {
     assert_eq!(decode(&bytes).unwrap(), body);
     let small = small_body().encode_to_vec();
     assert_eq!(encoder.encode(&decode(&small).unwrap()), small, "nothing is left of the bill before");
+}
+
+/// An encoder remembers names and sources from bill to bill. Here they return in other roles and other orders.
+#[test]
+fn a_used_encoder_writes_the_same_bytes_as_a_new_one() {
+    let (first, mut encoder) = (decode(&small_body().encode_to_vec()).unwrap(), Encoder::default());
+    let names =
+        ["acme", "s3", "storage", "gb", "a name of more than sixteen bytes", "a name of MORE than sixteen bytes"];
+    let name = |number: usize| names[number % names.len()];
+    for number in 0..9_000 {
+        let mut body = first.clone();
+        body.root = name(number).parse().unwrap();
+        let (mut item, mut line) = (body.items[0].clone(), body.lines[0].clone());
+        (item.sku, item.unit) = (name(number / 6).parse().unwrap(), name(number / 36).into());
+        item.meter = (number % 5 > 0).then(|| name(number / 7).parse().unwrap());
+        if number % 4 > 0 {
+            let attributes = vec![(format!("key {number}"), name(number / 2).to_owned())];
+            item.series = SeriesKey::new(body.root.clone(), name(number / 3), "", "", "", attributes);
+        }
+        let (clause, text) = (name(number / 5).parse().unwrap(), name(number / 11).into());
+        line.source = Source::Clause { clause, text, base: Money(number as i128), tier: None, drawn: number % 13 == 0 };
+        (line.id, line.rate) = (2, (number % 3 > 0).then_some(Rate((number as i128 % 2) << 64)));
+        body.items.insert(number % 2, item);
+        body.lines.push(line);
+
+        let bytes = encoder.encode(&body).to_vec();
+        assert_eq!(bytes, encode(&body));
+        assert_eq!(wire::Body::decode(&bytes[..]).unwrap().encode_to_vec(), bytes);
+        assert_eq!(decode(&bytes).unwrap(), body);
+    }
 }

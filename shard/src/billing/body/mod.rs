@@ -7,6 +7,8 @@ pub mod codec;
 pub(super) mod encoder;
 pub mod explain;
 pub(super) mod field_numbers;
+mod layout;
 pub mod overview;
+mod tables;
 pub mod view;
 pub(super) mod wire;

@@ -19,6 +19,9 @@ pub(in crate::billing) fn charge_deficit<'a>(
     input: &FoldInput<'a>,
     drafts: &mut Vec<Draft<'a>>,
 ) -> Result<(), FoldError> {
+    if input.drawn.is_empty() {
+        return Ok(());
+    }
     let mut payers: BTreeMap<BalanceKey, BTreeSet<&'a AccountId>> = BTreeMap::new();
     for (payment, _) in input.drawn.iter().filter(|(_, amount)| **amount < Money::ZERO) {
         let payer = payment.payer.as_ref().and_then(|payer| input.hierarchy.account(payer));

@@ -27,6 +27,7 @@ pub struct DerivedLine {
 }
 
 /// A clause's line; item and id come with its draft.
+#[inline]
 pub fn derived(clause: &Clause, own: DerivedLine) -> Line {
     let DerivedLine { base, quantity, rate, tier, drawn, amount, slice, stage, text } = own;
     let text = text.unwrap_or_else(|| clause.text.clone());

@@ -1,10 +1,13 @@
 //! Taxes: those that are added to what was charged, and those that prices have in them (BILLING.md decision 25).
 
+use std::cmp::Ordering;
+
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
 use super::derived::{DerivedLine, derived, overflow};
 use crate::base::money::{Money, Rate};
+use crate::base::text::compare_texts;
 use crate::billing::adjustments::paid_terms::tax_lines;
 use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::Line;
@@ -26,18 +29,27 @@ impl Terms<'_> {
     ) -> Result<(), FoldError> {
         let taxes = if tax.is_included { self.contract.clauses_of(Stage::Tax, self.cycle) } else { Vec::new() };
         for draft in drafts.iter_mut() {
-            let (own, payer): (&Draft<'_>, _) = (draft, draft.payer.clone());
+            let (own, payer): (&Draft<'_>, _) = (draft, draft.payer);
             let items = (0..own.net.len()).filter(|item| self.is_taxed(own, *item));
             let charges = items.map(|item| (self.subject(own, item), own.net[item]));
-            let lines = tax_by_service((clause, tax), &taxes, charges, &self.catalogue.rounding);
-            for (service, line) in lines.ok_or_else(|| overflow(clause))? {
-                draft.charge(&payer, &service, &clause.id, line)?;
+            let mut bases = TaxBases::new();
+            add_tax_bases((clause, tax), &taxes, charges, &mut bases).ok_or_else(|| overflow(clause))?;
+            for base in &bases {
+                let (service, mut added) = (base.service.as_str(), Ok(()));
+                let add = |line: Line| {
+                    let names = || self.charge_names.of(service, &clause.id);
+                    let item = draft.charged_item((payer, service, &clause.id), line.stage, names);
+                    added = std::mem::replace(&mut added, Ok(())).and(draft.add(item, line));
+                };
+                base.lines((clause, tax), &self.catalogue.rounding, add).ok_or_else(|| overflow(clause))?;
+                added?;
             }
         }
         Ok(())
     }
 
     /// Taxes are not taxed, and what comes back takes the taxes of then with it.
+    #[inline]
     fn is_taxed(&self, draft: &Draft<'_>, item: usize) -> bool {
         let Some(charge) = item.checked_sub(draft.items.len()).map(|index| &draft.charges[index]) else {
             return self.used[draft.items[item]].reason != ChargeReason::Returned || self.input.without_history;
@@ -49,33 +61,56 @@ impl Terms<'_> {
     }
 }
 
-/// The lines of one tax on some charges, each with its service. `taxes` are all that are in force. `None` on overflow.
-pub(in crate::billing) fn tax_by_service<'s>(
+/// The sum of the charges that one line of a tax is computed on.
+pub(in crate::billing) struct TaxBase {
+    /// The position of its rate in the clause.
+    rate: usize,
+    pub service: SmolStr,
+    /// All the tax that is in it, where prices include this one.
+    within: Option<Rate>,
+    amount: Money,
+}
+
+/// Sorted by rate, service and included tax.
+pub(in crate::billing) type TaxBases = SmallVec<[TaxBase; 8]>;
+
+/// Adds up what one tax is due on. `taxes` are all that are in force. `None` on overflow.
+pub(in crate::billing) fn add_tax_bases<'s>(
     (clause, tax): (&Clause, &Tax),
     taxes: &[&Clause],
     charges: impl Iterator<Item = (Subject<'s>, Money)>,
-    rounding: &RoundingRule,
-) -> Option<Vec<(SmolStr, Line)>> {
-    // Add up what is taxed, by rate, service and all the tax that is in it.
-    let mut bases = SmallVec::<[((usize, &str, Option<Rate>), Money); 8]>::new();
+    bases: &mut TaxBases,
+) -> Option<()> {
     for (subject, amount) in charges {
-        if let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) {
-            let key = (rate, &*subject.dimensions.service, tax.is_included.then(|| included(taxes, &subject)));
-            match bases.binary_search_by(|(own, _)| own.cmp(&key)) {
-                Ok(at) => bases[at].1 = bases[at].1.checked_add(amount)?,
-                Err(at) => bases.insert(at, (key, amount)),
-            }
+        let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) else { continue };
+        let (service, within) = (&subject.dimensions.service, tax.is_included.then(|| included(taxes, &subject)));
+        let order = |own: &TaxBase| {
+            let by_service = || compare_texts(&own.service, service);
+            own.rate.cmp(&rate).then_with(by_service).then_with(|| own.within.cmp(&within))
+        };
+
+        // Charges mostly come in the order of their services.
+        let position = match bases.last().map(order) {
+            None | Some(Ordering::Less) => Err(bases.len()),
+            Some(Ordering::Equal) => Ok(bases.len() - 1),
+            Some(Ordering::Greater) => bases.binary_search_by(order),
+        };
+        match position {
+            Ok(at) => bases[at].amount = bases[at].amount.checked_add(amount)?,
+            Err(at) => bases.insert(at, TaxBase { rate, service: service.into(), within, amount }),
         }
     }
+    Some(())
+}
 
-    // Each sum is rounded once.
-    let mut lines = Vec::with_capacity(bases.len());
-    for ((rate, service, within), base) in bases {
-        let (rate, text) = (Some(tax.rates[rate].share), Some(tax.rates[rate].text.clone()));
-        let line = derived(clause, DerivedLine { base, rate, text, ..DerivedLine::default() });
-        tax_lines(line, within, rounding, |line| lines.push((service.into(), line)))?;
+impl TaxBase {
+    /// Hands its lines to `take`. The sum is rounded once. `None` on overflow.
+    #[inline]
+    pub fn lines(&self, (clause, tax): (&Clause, &Tax), rounding: &RoundingRule, take: impl FnMut(Line)) -> Option<()> {
+        let (rate, text) = (Some(tax.rates[self.rate].share), Some(tax.rates[self.rate].text.clone()));
+        let line = derived(clause, DerivedLine { base: self.amount, rate, text, ..DerivedLine::default() });
+        tax_lines(line, self.within, rounding, take)
     }
-    Some(lines)
 }
 
 /// The rates of all taxes that a price has in it, added up.

@@ -8,7 +8,7 @@ use crate::base::id::ClauseId;
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::{BalanceChange, BillBody, Item, Line, Source};
-use crate::billing::clauses::stage_tax::tax_by_service;
+use crate::billing::clauses::stage_tax::{TaxBases, add_tax_bases};
 use crate::billing::draft::Charge;
 use crate::billing::fold::{item_of, round};
 use crate::billing::input::{FoldError, FoldInput};
@@ -77,10 +77,13 @@ fn taxes_of_prepayments(
     let (taxes, mut all) = (contract.clauses_of(Stage::Tax, input.cycle), Vec::new());
     for clause in &taxes {
         let Mechanism::Tax(tax) = &clause.mechanism else { continue };
-        let charges = lines.iter().filter_map(charge);
-        for (service, line) in tax_by_service((clause, tax), &taxes, charges, &input.catalogue.rounding)? {
-            let series = SeriesKey::new(body.payer.clone(), service, clause.id.as_str(), "", "", Vec::new());
-            all.push((item_of(Charge { series, clause: clause.id.clone(), stage: Stage::Tax }), line));
+        let mut bases = TaxBases::new();
+        add_tax_bases((clause, tax), &taxes, lines.iter().filter_map(charge), &mut bases)?;
+        for base in &bases {
+            base.lines((clause, tax), &input.catalogue.rounding, |line| {
+                let series = SeriesKey::new(body.payer.clone(), &*base.service, clause.id.as_str(), "", "", Vec::new());
+                all.push((item_of(Charge { series, clause: clause.id.clone(), stage: Stage::Tax }), line));
+            })?;
         }
     }
     Some(all)

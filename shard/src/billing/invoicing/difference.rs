@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
+use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
@@ -62,7 +63,9 @@ impl<'a> Sums<'a> {
     /// Adds or subtracts a bill. `None` on overflow.
     fn apply(&mut self, body: &'a BillBody, add: bool) -> Option<()> {
         let mut items = Vec::with_capacity(body.items.len());
-        self.item_positions.reserve(body.items.len().saturating_sub(self.items.len()));
+        let more = body.items.len().saturating_sub(self.items.len());
+        self.item_positions.reserve(more);
+        self.items.reserve(more);
         for item in &body.items {
             let at = *self.item_positions.entry((&item.series, &item.sku)).or_insert(self.items.len());
             if at == self.items.len() {
@@ -74,7 +77,9 @@ impl<'a> Sums<'a> {
         }
 
         let mut charges = Vec::with_capacity(body.lines.len());
-        self.charge_positions.reserve(body.lines.len().saturating_sub(self.charges.len()));
+        let more = body.lines.len().saturating_sub(self.charges.len());
+        self.charge_positions.reserve(more);
+        self.charges.reserve(more);
         for line in &body.lines {
             let item = line.item.map(|item| items[item as usize]);
             let at = *self.charge_positions.entry(charge(body, line, item)).or_insert(self.charges.len());
@@ -138,6 +143,22 @@ type BillsByPayer<'a> = BTreeMap<&'a AccountId, Vec<&'a BillBody>>;
 /// The bills of a cycle that has bills already, by payer: what the fold over everything known adds to them. A payer
 /// whose bills do not change has one without lines. `earlier`: the cycle's bills so far, its refunds too.
 pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+    further_with_hashes(input, bodies, (earlier, &hash_of))
+}
+
+/// Answers the hash of an earlier bill's body.
+type HashOf<'a> = &'a dyn Fn(&BillBody) -> Hash;
+
+fn hash_of(body: &BillBody) -> Hash {
+    body_hash(&encode(body))
+}
+
+/// The same as [`further`], for a caller who knows the hashes of the earlier bills.
+pub(crate) fn further_with_hashes(
+    input: &FoldInput<'_>,
+    bodies: Vec<BillBody>,
+    (earlier, hash_of): (&[BillBody], HashOf<'_>),
+) -> Result<Vec<BillBody>, FoldError> {
     if earlier.is_empty() && bodies.is_sorted_by(|one, next| one.payer < next.payer) {
         return Ok(bodies);
     }
@@ -155,7 +176,7 @@ pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody
 
     let add = |body: BillBody| {
         let Some(billed) = bills.get(&body.payer) else { return Ok(body) };
-        let mut further = difference(&body, billed, input.interim)?;
+        let mut further = subtract(&body, (billed, hash_of), input.interim)?;
         // Of a balance that only earlier bills name, they may say what it was before a correction of an older cycle.
         for own in &mut further.balances {
             own.before = input.balances.get(&own.key).copied().unwrap_or_default();
@@ -194,6 +215,9 @@ pub fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
 
 /// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.
 pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
+    if billed.is_empty() && input.settled.is_empty() && input.drawn.is_empty() {
+        return input;
+    }
     let cycle = input.cycle;
     let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
     FoldInput { settled, drawn, ..input }
@@ -241,6 +265,14 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
 /// What `now`, the fold over everything known, adds to the earlier bills of the same payer and cycle, oldest first.
 /// Charges that did not change have no line. Shared pools are those of the whole cycle and are left out.
 pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Result<BillBody, FoldError> {
+    subtract(now, (earlier, &hash_of), interim)
+}
+
+fn subtract(
+    now: &BillBody,
+    (earlier, hash_of): (&[&BillBody], HashOf<'_>),
+    interim: bool,
+) -> Result<BillBody, FoldError> {
     let overflow = || FoldError::Overflow { what: format!("the difference for payer {}", now.payer) };
 
     // Subtract the earlier bills from the new one, charge by charge and item by item.
@@ -266,10 +298,7 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
 
     let unpriced = unpriced(now, earlier).ok_or_else(overflow)?;
     let body = BillBody {
-        difference: Some(Difference {
-            interim,
-            earlier: earlier.iter().map(|body| body_hash(&encode(body))).collect(),
-        }),
+        difference: Some(Difference { interim, earlier: earlier.iter().map(|body| hash_of(body)).collect() }),
         items,
         pools: Vec::new(),
         lines,

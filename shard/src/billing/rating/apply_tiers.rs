@@ -33,18 +33,21 @@ impl<'a> UsageStage<'a> {
         let reached = self.reached(index, members)?;
         let pool = self.shared(&price.id, &price.split_by, keys, members)?;
         let first = self.charges.len();
-        let windows = self.windows(price, members);
         let year = self.year_pool(price, members);
         self.home = self.home_of(members);
-        for (window, here) in &windows {
-            match (&price.records, &year) {
-                (Some(rule), _) => self.charge_records(price, rule, pool, here)?,
-                (None, Some(year)) => self.apply_annual_tiers(year, pool, here)?,
-                (None, None) => self.apply_tiers_within(price, reached, pool, here, window.as_ref())?,
+        let charge = |stage: &mut Self, here: &Members, window: Option<&Window>| match (&price.records, &year) {
+            (Some(rule), _) => stage.charge_records(price, rule, pool, here),
+            (None, Some(year)) => stage.apply_annual_tiers(year, pool, here),
+            (None, None) => stage.apply_tiers_within(price, reached, pool, here, window),
+        };
+        match self.windows(price, members) {
+            None => charge(self, members, None)?,
+            Some(windows) => {
+                windows.iter().try_for_each(|(window, here)| charge(self, here, Some(window)))?;
+                if windows.len() > 1 {
+                    self.merge(first, pool, &price.id)?;
+                }
             }
-        }
-        if windows.len() > 1 {
-            self.merge(first, pool, &price.id)?;
         }
         if pool.is_none() {
             self.share_with_home(first, price, keys, members)?;
@@ -115,9 +118,10 @@ impl<'a> UsageStage<'a> {
             return self.apply_tiers_by_part(price, ladders, pool, members);
         }
         let ladder = changed.as_ref().map_or(&price.ladder, |ladders| ladders[0].1);
-        let brought = self.brought(members, window);
-        let free = Source::FreeUnits { price: price.id.clone() };
-        self.give_free(price.free_units, price.attribution, free, pool, members, window)?;
+        if !price.free_units.is_zero() {
+            let free = Source::FreeUnits { price: price.id.clone() };
+            self.give_free(price.free_units, price.attribution, free, pool, members, window)?;
+        }
         let first = self.charges.len();
         let weights = self.amounts(members, window);
         let total = sum(&weights).ok_or_else(overflow)?;
@@ -136,19 +140,24 @@ impl<'a> UsageStage<'a> {
         for slice in &slices {
             self.divide((price, ladder), slice, pool, members, &weights, window);
         }
-        self.add_rest((price, ladder), pool, first, members, (&brought, &weights), window)
+        self.add_rest((price, ladder), pool, first, members, &weights, window)
     }
 
-    /// What a price adds to what its ladder made of what members brought and what of it was not free.
+    /// Adds a flat part at zero, a part per record and limits to the ladder's charges. `weights` is the usage of each
+    /// member that was not free.
     pub(super) fn add_rest(
         &mut self,
         (price, ladder): (&Price, &Ladder),
         pool: Option<u32>,
         first: usize,
         members: &Members,
-        (brought, weights): (&[i128], &[i128]),
+        weights: &[i128],
         window: Option<&Window>,
     ) -> Result<(), FoldError> {
+        if !price.flat_when_zero && price.per_record.is_zero() && price.minimum.is_zero() && price.maximum.is_none() {
+            return Ok(());
+        }
+        let brought = &self.brought(members, window);
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
         let total = sum(weights).ok_or_else(overflow)?;
         let is_subscribed = self.is_subscribed(members);
@@ -240,6 +249,7 @@ impl<'a> UsageStage<'a> {
     }
 
     /// A slice's source and rate; noted down with its pool.
+    #[inline]
     pub(in crate::billing) fn priced(
         &mut self,
         (price, ladder): (&Price, &Ladder),
@@ -274,12 +284,14 @@ impl<'a> UsageStage<'a> {
         // Flat parts go like the slice's quantity; where there is none in it, by what the members brought.
         let by_slice = price.attribution == Attribution::Sequence && !slice.quantity.is_zero();
         let amounts = prorata_parts(slice.amount.0, if by_slice { &quantities } else { weights });
+        let (quantities, amounts) = (&quantities[..], &amounts[..]);
         assert!(quantities.iter().sum::<i128>() == slice.quantity.0, "parts of a slice sum to its quantity");
         assert!(amounts.iter().sum::<i128>() == slice.amount.0, "parts of a slice sum to its amount");
-        for ((index, quantity), amount) in members.iter().zip(quantities).zip(amounts) {
+        for ((&item, &quantity), &amount) in members.iter().zip(quantities).zip(amounts) {
             if quantity != 0 || amount != 0 {
-                let (source, quantity, rate) = (source.clone(), Some(quantity), Some(rate));
-                self.charges.push(ChargePart { item: *index, source, quantity, rate, amount, pool });
+                let (quantity, rate) = (Some(quantity), Some(rate));
+                let part = || ChargePart { item, source: source.clone(), quantity, rate, amount, pool };
+                self.charges.extend(std::iter::once_with(part));
             }
         }
     }

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use smallvec::SmallVec;
 
-use crate::base::wide::{product, split};
+use crate::base::wide::{Rounding, multiply_divide, product, split};
 
 /// One number for each series of a pool. Most pools have few series, and then these need no allocation.
 pub type Parts = SmallVec<[i128; 4]>;
@@ -17,8 +17,25 @@ pub fn prorata(total: i128, weights: &[i128]) -> Vec<i128> {
 }
 
 /// The same as [`prorata`].
+#[inline]
 pub fn prorata_parts(total: i128, weights: &[i128]) -> Parts {
-    if weights.len() <= 1 || total == 0 {
+    match *weights {
+        [_] => Parts::from_buf_and_len([total, 0, 0, 0], 1),
+        [one, other] if let Some(part) = first_of_two(total, one, other) => {
+            Parts::from_buf_and_len([part, total - part, 0, 0], 2)
+        }
+        _ => divide(total, weights),
+    }
+}
+
+/// Of two parts, the first has the larger remainder exactly where it would be rounded up.
+fn first_of_two(total: i128, one: i128, other: i128) -> Option<i128> {
+    let sum = one.checked_add(other).filter(|sum| total >= 0 && one >= 0 && other >= 0 && *sum > 0)?;
+    if total == sum { Some(one) } else { multiply_divide(total, one, sum, Rounding::HalfUp) }
+}
+
+fn divide(total: i128, weights: &[i128]) -> Parts {
+    if weights.is_empty() || total == 0 {
         return Parts::from_elem(total, weights.len());
     }
     divide_narrow(total, weights).unwrap_or_else(|| {
@@ -194,6 +211,13 @@ mod tests {
                 for total in [total, total % 100, weights.iter().sum()] {
                     prop_assert_eq!(divide_narrow(total, &weights).map(Parts::into_vec), split(total, &weights));
                 }
+            }
+        }
+
+        #[test]
+        fn two_parts_are_those_of_the_wide_way(total in -50i128..50, one in -3i128..20, other in 4i128..20, scale in 0u32..36) {
+            for (total, weights) in [(total, [one, other]), (total * 10i128.pow(scale), [one * 10i128.pow(scale), other])] {
+                prop_assert_eq!(Some(prorata(total, &weights)), split(total, &weights));
             }
         }
 

@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 
 use ethnum::I256;
-use smallvec::{SmallVec, smallvec};
 
 use super::attribute::{Parts, prorata, prorata_parts};
 use super::measure::{Window, within};
-use super::usage_stage::{ChargeReason, Members, UsageStage};
+use super::usage_stage::{ChargeReason, Members, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten, product};
 use crate::billing::body::bill::UnpricedReason;
@@ -22,14 +21,18 @@ use crate::usage::observation::{RECORDS_MAX, UNIQUE_MAX};
 type CountedLots = BTreeMap<usize, Vec<(u32, i128)>>;
 
 impl UsageStage<'_> {
-    /// The times at which a price's pools begin anew, with the members that are there then: the whole cycle with all,
-    /// or each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
-    pub(super) fn windows(&self, price: &Price, members: &Members) -> SmallVec<[(Option<Window>, Members); 1]> {
-        let hours = match price.period {
-            PoolPeriod::Cycle | PoolPeriod::ContractYear => return smallvec![(None, Members::from_slice(members))],
-            PoolPeriod::Day => 24,
-            PoolPeriod::Hour => 1,
-        };
+    /// Each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
+    /// `None` where the price's pools do not begin anew within the cycle.
+    #[inline]
+    pub(super) fn windows(&self, price: &Price, members: &Members) -> Option<Vec<(Window, Members)>> {
+        match price.period {
+            PoolPeriod::Cycle | PoolPeriod::ContractYear => None,
+            PoolPeriod::Day => Some(self.windows_of(24, members)),
+            PoolPeriod::Hour => Some(self.windows_of(1, members)),
+        }
+    }
+
+    fn windows_of(&self, hours: u32, members: &Members) -> Vec<(Window, Members)> {
         let mut windows: BTreeMap<u32, Members> = BTreeMap::new();
         for index in members {
             let measured = &self.used[*index].measured;
@@ -48,7 +51,7 @@ impl UsageStage<'_> {
             here.dedup();
             here
         };
-        windows.into_iter().map(|(begin, here)| (Some(begin..begin + hours), with_subscribed(here))).collect()
+        windows.into_iter().map(|(begin, here)| (begin..begin + hours, with_subscribed(here))).collect()
     }
 
     /// Takes those of a pool's members out of it that count different values, where there are more than can be counted;
@@ -80,20 +83,21 @@ impl UsageStage<'_> {
 
     /// Fills in what is left of the members, and their lots where their price begins anew within the cycle.
     pub(in crate::billing) fn convert(&mut self, price: &Price, members: &Members) -> Result<(), FoldError> {
-        let windows = self.windows(price, members);
+        let Some(windows) = self.windows(price, members) else {
+            let parts = self.convert_within(price, members, None)?;
+            members.iter().zip(&parts).for_each(|(index, part)| self.left[*index] += part);
+            return Ok(());
+        };
+
         // Cut once a series, not once a window.
-        let mut counted = CountedLots::default();
-        if windows.iter().any(|(window, _)| window.is_some()) {
-            counted.extend(members.iter().map(|index| (*index, self.measure.lots(&self.used[*index].measured))));
-        }
+        let lots = |index: &usize| (*index, self.measure.lots(&self.used[*index].measured));
+        let counted: CountedLots = members.iter().map(lots).collect();
         for (window, here) in windows {
-            let parts = self.convert_within(price, &here, window.as_ref(), &counted)?;
+            let parts = self.convert_within(price, &here, Some((&window, &counted)))?;
             for (index, part) in here.iter().zip(parts) {
                 self.left[*index] += part;
-                if let Some(window) = &window {
-                    let lots = self.lots_within(*index, part, window, &counted[index]);
-                    self.lots.entry(*index).or_default().extend(lots);
-                }
+                let lots = self.lots_within(*index, part, &window, &counted[index]);
+                self.lots.entry(*index).or_default().extend(lots);
             }
         }
         Ok(())
@@ -119,15 +123,15 @@ impl UsageStage<'_> {
         &self,
         price: &Price,
         members: &Members,
-        window: Option<&Window>,
-        counted: &CountedLots,
+        part: Option<(&Window, &CountedLots)>,
     ) -> Result<Parts, FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the quantity under price {}", price.id) };
+        let window = part.map(|(window, _)| window);
         let value_of = |index: usize| {
             let measured = &self.used[index].measured;
-            match window {
+            match part {
                 None => measured.value,
-                Some(_) => {
+                Some((_, counted)) => {
                     let lots = &counted[&index];
                     self.measure.sum_of(measured, &lots[within(lots, |lot| lot.0, window)])
                 }
@@ -135,8 +139,8 @@ impl UsageStage<'_> {
         };
 
         // Plain sums only change scale. Other members are grouped with those that they can be added to.
-        let mut units = Parts::from_elem(0, members.len());
-        let mut kinds: BTreeMap<(Convert, u32, Aggregation, Option<Bucket>), Vec<usize>> = BTreeMap::new();
+        let mut units = parts_of(members, |_| 0);
+        let mut others: Vec<((Convert, u32, Aggregation, Option<Bucket>), usize)> = Vec::new();
         for (position, index) in members.iter().enumerate() {
             let used = &self.used[*index];
             let (meter, convert) = (self.catalogue.meter(used.measured.meter), self.catalogue.sku(used.sku).convert);
@@ -151,21 +155,24 @@ impl UsageStage<'_> {
             }
             let by_bucket = matches!(aggregation, Aggregation::Maximum | Aggregation::Percentile95);
             let bucket = Some(meter.bucket).filter(|_| by_bucket);
-            kinds.entry((convert, meter.scale, aggregation, bucket)).or_default().push(position);
+            others.push(((convert, meter.scale, aggregation, bucket), position));
         }
 
         // Each group is converted as a whole and then shared out.
-        for ((convert, scale, aggregation, _), indexes) in &kinds {
-            let series: Vec<_> = indexes.iter().map(|position| &self.used[members[*position]].measured).collect();
-            let alone: Vec<i128> = indexes.iter().map(|position| value_of(members[*position])).collect();
+        others.sort_unstable();
+        for group in others.chunk_by(|one, next| one.0 == next.0) {
+            let ((convert, scale, aggregation, _), _) = &group[0];
+            let positions = || group.iter().map(|(_, position)| *position);
+            let series: Vec<_> = positions().map(|position| &self.used[members[position]].measured).collect();
+            let alone: Vec<i128> = positions().map(|position| value_of(members[position])).collect();
             let sum = self.measure.together(&series, &alone, window);
             let hours = if convert.by_hours_of_cycle { self.hours } else { 1 };
             let scaled = sum.checked_mul(I256::from(power_of_ten(2 * SCALE - scale))).ok_or_else(overflow)?;
             let length = I256::from(self.measure.length(*aggregation));
             let divisor = I256::from(convert.divide.0) * I256::from(hours) * length;
             let total = i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).map_err(|_| overflow())?;
-            for (position, part) in indexes.iter().zip(self.shares(total, &series, alone)) {
-                units[*position] = part;
+            for (position, part) in positions().zip(self.shares(total, &series, alone)) {
+                units[position] = part;
             }
         }
 

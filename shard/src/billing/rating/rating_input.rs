@@ -8,6 +8,7 @@ use super::attribute::netted;
 use super::measure::{ActivePeriod, MeasuredSeries};
 use super::usage_stage::{ChargeReason, PricedSeries, TierSelector};
 use crate::base::id::{AccountId, GroupName};
+use crate::base::text::{compare_texts, is_same_text};
 use crate::base::time::{Period, Timestamp};
 use crate::billing::body::bill::{CounterValue, UnpricedReason, UnpricedUsage};
 use crate::billing::input::{Counter, FoldError, FoldInput};
@@ -63,7 +64,7 @@ pub(in crate::billing) fn gather<'a>(
     let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     // By value too, so that the order in which two counters of one bucket come cannot matter.
-    counters.sort_by(|a, b| a.series.cmp(b.series).then(a.bucket.cmp(&b.bucket)).then(a.value.cmp(&b.value)));
+    counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
 
     let mut used: Vec<PricedSeries<'a>> = Vec::with_capacity(counters.len());
     let mut selectors = Vec::new();
@@ -73,10 +74,12 @@ pub(in crate::billing) fn gather<'a>(
     while at < counters.len() {
         // Take the counters of one series. Series of one account share one lookup in the hierarchy.
         let first = counters[at];
-        let end = at + counters[at..].iter().take_while(|counter| counter.series == first.series).count();
+        let end = at + 1 + counters[at + 1..].iter().take_while(|own| own.series.cmp(first.series).is_eq()).count();
         let account = &first.series.account;
         let (payer, group, periods) = match known {
-            Some((last, payer, group, periods)) if last == account => (payer, group, periods),
+            Some((last, payer, group, periods)) if is_same_text(last.as_str(), account.as_str()) => {
+                (payer, group, periods)
+            }
             _ => {
                 let entry = hierarchy.account(account).ok_or_else(|| FoldError::UnknownAccount(account.clone()))?;
                 (hierarchy.payer_at(entry, cycle), hierarchy.group_at(entry, cycle), entry.periods())
@@ -268,8 +271,12 @@ impl<'a> RatingInput<'a> {
     /// Series of the payers' own that take what is due for pools of zero, where there are none yet.
     pub fn homes(&self, input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
+        let needs_home = |used: &&PricedSeries<'a>| used.can_be_zero(catalogue) && used.series.account != *used.payer;
+        if !self.used.iter().any(|used| needs_home(&used)) {
+            return Vec::new();
+        }
         let mut homes: BTreeMap<(SeriesKey, SkuIndex), IdleSeries<'a>> = BTreeMap::new();
-        for used in self.used.iter().filter(|used| used.can_be_zero(catalogue) && used.series.account != *used.payer) {
+        for used in self.used.iter().filter(needs_home) {
             let series = SeriesKey { account: used.payer.clone(), dimensions: used.series.dimensions.clone() };
             let (sku, meter, payer) = (used.sku, used.measured.meter, used.payer);
             // What is the payer's is in the payer's group, not in that of whom it is due for.
@@ -284,9 +291,7 @@ impl<'a> RatingInput<'a> {
                 at: Some(used.at),
             });
         }
-        if !homes.is_empty() {
-            self.used.iter().for_each(|used| drop(homes.remove(&(used.series.clone(), used.sku))));
-        }
+        self.used.iter().for_each(|used| drop(homes.remove(&(used.series.clone(), used.sku))));
         homes.into_values().collect()
     }
 
@@ -327,9 +332,9 @@ impl<'a> RatingInput<'a> {
             });
         }
         used.sort_by(|a, b| {
-            let sku = |used: &PricedSeries<'b>| &catalogue.sku(used.sku).id;
-            let by_account = a.series.account.cmp(&b.series.account);
-            let by_sku = by_account.then_with(|| sku(a).cmp(sku(b)));
+            let sku = |used: &PricedSeries<'b>| catalogue.sku(used.sku).id.as_str();
+            let by_account = compare_texts(a.series.account.as_str(), b.series.account.as_str());
+            let by_sku = by_account.then_with(|| compare_texts(sku(a), sku(b)));
             by_sku.then_with(|| a.series.dimensions.cmp(&b.series.dimensions)).then_with(|| a.group.cmp(&b.group))
         });
         if used.iter().any(|used| used.can_be_zero(catalogue)) {

@@ -15,6 +15,7 @@ use super::measure::{Measure, MeasuredSeries, Window, within};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
 use crate::base::money::{Money, Quantity, Rate};
+use crate::base::text::is_same_text;
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::billing::adjustments::returned::{ReturnedCharge, TakenBack};
 use crate::billing::annual::year_ladders::YearLadders;
@@ -27,7 +28,7 @@ use crate::pricing::active::{Span, prorated};
 use crate::pricing::catalogue::{Catalogue, Price, PriceIndex, SkuIndex};
 use crate::pricing::document_pool::{Attribution, PoolPeriod};
 use crate::pricing::pool::{SplitBy, SplitKey};
-use crate::usage::series::{SeriesKey, is_same_text};
+use crate::usage::series::SeriesKey;
 
 /// With fewer pools than this, searching all of them is faster than hashing.
 const POOLS_SEARCHED_MAX: usize = 12;
@@ -116,7 +117,7 @@ pub struct ChargePart {
 
 /// What the first stage makes.
 pub struct UsageCharges<'a> {
-    /// Sorted by series; within one free units first, then tiers.
+    /// In the order in which they were made: for each series free units first, then tiers.
     pub charges: Vec<ChargePart>,
     pub pools: Vec<SharedPool>,
     /// Priced quantity of each series.
@@ -136,12 +137,7 @@ pub struct UsageCharges<'a> {
 impl UsageCharges<'_> {
     /// Adds what is due beside usage.
     pub fn add(&mut self, charges: Vec<ChargePart>) {
-        if charges.is_empty() {
-            return;
-        }
         self.charges.extend(charges);
-        // Stable: within a series charges stay in the order in which they were made.
-        self.charges.sort_by_key(|charge| charge.item);
     }
 }
 
@@ -202,11 +198,7 @@ pub fn charge<'a>(
         grants_left: context.plans.grants.iter().map(|grant| grant.left(context.balances)).collect(),
     };
     stage.run()?;
-    let UsageStage { mut charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
-    // Stable: within a series charges stay in the order in which they were made. By their keys, for they are large.
-    if !charges.is_sorted_by_key(|charge| charge.item) {
-        charges.sort_by_cached_key(|charge| charge.item);
-    }
+    let UsageStage { charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
     Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new(), grants_left })
 }
 
@@ -258,12 +250,14 @@ impl<'a> UsageStage<'a> {
         }
         ladders.retain(|(_, _, members)| !members.is_empty());
         self.quantities = self.left.clone();
-        self.bought = self.lots.clone();
+        self.bought.clone_from(&self.lots);
         self.cut_lots();
-        self.free_pools()?;
+        if catalogue.has_free_pools() {
+            self.free_pools()?;
+        }
         self.allowances()?;
-        for ((price, _), keys, members) in ladders {
-            self.apply_tiers(price, &keys, &members)?;
+        for ((price, _), keys, members) in &ladders {
+            self.apply_tiers(*price, keys, members)?;
         }
         Ok(())
     }
@@ -274,7 +268,7 @@ impl<'a> UsageStage<'a> {
         of: impl Fn(&PricedSeries<'a>) -> Ids,
         split_by: impl Fn(I) -> &'a SplitBy,
     ) -> Vec<(I, PoolKeys<'a>, Members)> {
-        let mut groups: Vec<(I, PoolKeys<'a>, Members)> = Vec::new();
+        let mut groups: Vec<(I, PoolKeys<'a>, Members)> = Vec::with_capacity(self.used.len().min(POOLS_SEARCHED_MAX));
         // Looked up, never iterated: the groups are sorted at the end.
         let (mut positions, hasher) = (HashTable::<usize>::new(), FixedState::default());
         let mut keys = PoolKeys::new();
@@ -297,11 +291,11 @@ impl<'a> UsageStage<'a> {
                 };
                 match found {
                     Some(at) => groups[at].2.push(index),
-                    None => groups.push((id, keys.clone(), Members::from_elem(index, 1))),
+                    None => groups.push((id, PoolKeys::from_slice(&keys), Members::from_buf_and_len([index; _], 1))),
                 }
             }
         }
-        groups.sort_unstable();
+        groups.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
         groups
     }
 
@@ -337,6 +331,7 @@ impl<'a> UsageStage<'a> {
         }
     }
 
+    #[inline]
     fn owner_key(
         &self,
         account: &'a str,
@@ -373,20 +368,18 @@ impl<'a> UsageStage<'a> {
 
     /// What is left of the members, in the cycle or within some hours.
     pub(in crate::billing) fn amounts(&self, members: &Members, window: Option<&Window>) -> Parts {
-        let amount = |index: &usize| match window {
-            None => self.left[*index],
-            Some(_) => sum_within(self.lots.get(index), window),
-        };
-        members.iter().map(amount).collect()
+        match window {
+            None => parts_of(members, |index| self.left[index]),
+            Some(_) => parts_of(members, |index| sum_within(self.lots.get(&index), window)),
+        }
     }
 
     /// What the members used, whatever made it free, in the cycle or within some hours.
     pub(in crate::billing) fn brought(&self, members: &Members, window: Option<&Window>) -> Parts {
-        let amount = |index: &usize| match window {
-            None => self.quantities[*index],
-            Some(_) => sum_within(self.bought.get(index), window),
-        };
-        members.iter().map(amount).collect()
+        match window {
+            None => parts_of(members, |index| self.quantities[index]),
+            Some(_) => parts_of(members, |index| sum_within(self.bought.get(&index), window)),
+        }
     }
 
     /// The least and the most that a pool of these members is charged.
@@ -516,6 +509,17 @@ impl<'a> UsageStage<'a> {
         let total = members.iter().try_fold(0i128, |sum, index| sum.checked_add(self.left[*index]));
         total.ok_or_else(|| FoldError::Overflow { what: "the quantity of a pool".to_owned() })
     }
+}
+
+/// A number for each member.
+#[inline]
+pub(super) fn parts_of(members: &[usize], number: impl Fn(usize) -> i128) -> Parts {
+    let mut few = [0; 4];
+    if members.len() > few.len() {
+        return members.iter().map(|index| number(*index)).collect();
+    }
+    few.iter_mut().zip(members).for_each(|(part, index)| *part = number(*index));
+    Parts::from_buf_and_len(few, members.len())
 }
 
 fn sum_within(lots: Option<&Vec<(u32, i128)>>, window: Option<&Window>) -> i128 {

@@ -172,6 +172,7 @@ fn pack(
 }
 
 /// A series of an archive.
+#[derive(Clone)]
 struct ArchivedCounters {
     key: SeriesKey,
     meter: MeterIndex,
@@ -209,9 +210,24 @@ pub(in crate::machine) fn read_series<'s>(
     series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
     catalogue: &Catalogue,
 ) -> Result<Vec<FoldCounter>, String> {
-    let mut counters = Vec::new();
-    join_all(series, catalogue)?.into_iter().for_each(|series| series.add_to(&mut counters));
-    Ok(counters)
+    Ok(counters_of(join_all(Vec::new(), series, catalogue)?))
+}
+
+/// The counters of an archive's series without and with their late usage.
+pub(in crate::machine) fn read_without_and_with(
+    on_time: &[wire_state::ArchivedSeries],
+    late: &[wire_state::ArchivedSeries],
+    catalogue: &Catalogue,
+) -> Result<(Vec<FoldCounter>, Vec<FoldCounter>), String> {
+    let on_time = join_all(Vec::new(), on_time.iter(), catalogue)?;
+    let all = join_all(on_time.clone(), late.iter(), catalogue)?;
+    Ok((counters_of(on_time), counters_of(all)))
+}
+
+fn counters_of(all: Vec<ArchivedCounters>) -> Vec<FoldCounter> {
+    let mut counters = Vec::with_capacity(all.len());
+    all.into_iter().for_each(|series| series.add_to(&mut counters));
+    counters
 }
 
 impl ArchivedCounters {
@@ -229,12 +245,16 @@ impl ArchivedCounters {
     }
 }
 
-/// Each series once, in order.
+/// Each series once, in order: those of `parts`, and further ones.
 fn join_all<'s>(
+    mut parts: Vec<ArchivedCounters>,
     series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
     catalogue: &Catalogue,
 ) -> Result<Vec<ArchivedCounters>, String> {
-    let mut parts = series.map(|own| unpack(own, catalogue)).collect::<Result<Vec<_>, _>>()?;
+    parts.reserve(series.size_hint().0);
+    for own in series {
+        parts.push(unpack(own, catalogue)?);
+    }
     // Stable: the parts of a series are joined in the order in which they came.
     parts.sort_by(|one, other| one.key.cmp(&other.key));
     let mut all: Vec<ArchivedCounters> = Vec::with_capacity(parts.len());
@@ -254,7 +274,7 @@ pub(in crate::machine) fn with_late(
     catalogue: &Catalogue,
 ) -> Result<wire_state::Archive, String> {
     let mut whole = decode(bytes)?;
-    let all = join_all(whole.series.iter().chain(late), catalogue)?;
+    let all = join_all(Vec::new(), whole.series.iter().chain(late), catalogue)?;
     let series = all.iter().map(|series| {
         let cells: Vec<_> = series.cells.iter().map(|(bucket, cell)| (*bucket, *cell)).collect();
         pack(&series.key, catalogue.meter(series.meter).id.as_str(), &cells, &series.observations)

@@ -31,7 +31,7 @@ use crate::machine::command::{PlainCorrection, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
 use crate::machine::encoding::wire_values::{hash, posting_from_wire, posting_to_wire};
-use crate::machine::invoicing::archive::{archive, read_series, with_late};
+use crate::machine::invoicing::archive::{archive, read_without_and_with, with_late};
 use crate::machine::invoicing::contents::{ContentId, PageReader};
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::invoicing::history::read_record;
@@ -90,8 +90,14 @@ impl ClosedRow {
     ) -> Result<Option<CorrectionWithBody>, NoSource> {
         let (cycle, cut) = (self.plain.until, self.cut());
         let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
-        let counters = read_series(self.series.iter(), &catalogue).map_err(unreadable)?;
-        let earlier = writers.rater.bills((&self.plain, &catalogue), &counters, None, blobs)?;
+        let late = data.late_of(data.series_with_late_cells(plain, cycle), cycle);
+        let (on_time, counters) = read_without_and_with(&self.series, &late, &catalogue).map_err(unreadable)?;
+        let earlier = writers.rater.bills((&self.plain, &catalogue), &on_time, None, blobs)?;
+
+        // The difference is only right if it is taken from the bill that was issued.
+        if earlier.len() > 1 || earlier.first().map(|body| body_hash(writers.encoder.encode(body))) != self.body {
+            return Ok(None);
+        }
 
         // A billing run would find both cycles in memory, and ask them what later bills have drawn.
         let mut row = plain.row();
@@ -101,21 +107,13 @@ impl ClosedRow {
         cycles.recall(self.record(&postings(&earlier), PLAIN_RECORD)?);
         let drawn_later = row.drawn_later(&row.cycles, cycle);
 
-        let late = data.late_of(data.series_with_late_cells(plain, cycle), cycle);
-        let counters = read_series(self.series.iter().chain(&late), &catalogue).map_err(unreadable)?;
-        let basis = CorrectionBasis { earlier: &earlier, cycles: &row.cycles, drawn_later };
+        let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles: &row.cycles, drawn_later };
         let bodies = writers.rater.bills((&self.plain, &catalogue), &counters, Some(basis), blobs)?;
         let (body, postings) = (bodies.first(), postings(&bodies));
-
-        // The difference is only right if it was taken from the bill that was issued.
-        let earlier_hash = match body.and_then(|body| body.difference.as_ref()) {
-            Some(difference) => difference.earlier.first().copied(),
-            None => earlier.first().map(|body| body_hash(writers.encoder.encode(body))),
-        };
         let changes_later_cycles =
             postings.iter().any(is_climbed) || !row.cycles.dependents(cycle, &postings).is_empty();
         let fits = posting_bytes(&postings) + posting_bytes(close) <= POSTING_BYTES_MAX;
-        if earlier_hash != self.body || changes_later_cycles || !fits || bodies.len() > 1 {
+        if changes_later_cycles || !fits || bodies.len() > 1 {
             return Ok(None);
         }
         let bytes = body.map(|body| writers.encoder.encode(body).to_vec());

@@ -87,6 +87,7 @@ impl View {
 
         let late = customers.iter().map(|(_, plain)| *plain).filter(|plain| plain.can_be_corrected_in_bulk());
         let closed = ClosedRows::read(data, cycle.previous(), late, pages);
+        writers.begin_slot(data);
         let mut fold = SlotFold { view: self, data, blobs, writers, catalogue: None, result: PlainFold::default() };
         fold.result.bills.reserve_exact(customers.len());
         for (number, plain) in customers {

@@ -14,9 +14,10 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::body::bill::BillBody;
+use crate::billing::charge_names::ChargeNames;
 use crate::billing::input::FoldInput;
 use crate::billing::invoicing::cycle::{CarryForward, Cycles};
-use crate::billing::invoicing::difference::{after, further, is_issued};
+use crate::billing::invoicing::difference::{after, further_with_hashes, is_issued};
 use crate::billing::invoicing::kind::Kind;
 use crate::billing::prepared::PreparedTerms;
 use crate::contract::balance::BalanceKey;
@@ -36,6 +37,12 @@ type TermsKey = (Hash, CycleId, Hash, CycleId, u8);
 /// Its tables are only looked up, and no bill depends on what they hold.
 #[derive(Default)]
 pub(super) struct Rater {
+    shared: TermsCache,
+    charge_names: ChargeNames,
+}
+
+#[derive(Default)]
+struct TermsCache {
     /// `None`: the contract names the customer in a place that cannot be renamed, so each customer compiles its own.
     terms: HashMap<TermsKey, Option<Box<PreparedTerms>>, FixedState>,
     dates: HashMap<Timestamp, StartDates, FixedState>,
@@ -45,7 +52,8 @@ pub(super) struct Rater {
 
 /// The inputs of a correction besides the counters.
 pub(super) struct CorrectionBasis<'a> {
-    pub earlier: &'a [BillBody],
+    /// The bill of the close with the hash of its body, unless the close issued none.
+    pub earlier: Option<(&'a BillBody, Hash)>,
     /// The customer's cycles, with the corrected one and all later ones in memory.
     pub cycles: &'a Cycles,
     pub drawn_later: BTreeMap<BalanceKey, Money>,
@@ -72,11 +80,11 @@ impl Rater {
             None => {
                 let CarryForward { balances, ladder_postings, .. } = plain.carried();
                 let terms = (!ladder_postings.is_empty()).then(|| year_terms(&plain.cycles(), cycle, blobs));
-                (&[][..], balances, BTreeMap::new(), terms.transpose()?.unwrap_or_default())
+                (None, balances, BTreeMap::new(), terms.transpose()?.unwrap_or_default())
             }
         };
         let mut unshared = None;
-        let terms = match self.shared_terms(plain, catalogue)? {
+        let terms = match self.shared.of(plain, catalogue)? {
             Some(terms) => terms,
             None => unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain)?, catalogue, cycle)),
         };
@@ -98,15 +106,20 @@ impl Rater {
             own_shortfalls: kind.has_shortfalls(),
             settled: BTreeMap::new(),
         };
+        let (earlier, hash) = earlier.map_or((&[][..], [0; 32]), |(body, hash)| (std::slice::from_ref(body), hash));
         let input = after(input, earlier);
-        let bodies = terms.fold(&input).and_then(|bodies| further(&input, bodies, earlier));
+        let bodies = terms
+            .fold(&input, &self.charge_names)
+            .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)));
         let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         bodies.retain(is_issued);
         Ok(bodies)
     }
+}
 
+impl TermsCache {
     /// The prepared terms, assigned to the customer.
-    fn shared_terms(&mut self, plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<&PreparedTerms>, Refusal> {
+    fn of(&mut self, plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<&PreparedTerms>, Refusal> {
         let (standard, since) = (plain.profile.contract.as_ref(), plain.since());
         let day = if standard.is_some_and(|own| own.has_start_day()) { plain.day } else { 1 };
         let key = (catalogue.hash, plain.until, plain.profile.hash, plain.first, day);

@@ -17,13 +17,20 @@ use crate::pricing::catalogue::Catalogue;
 /// waits, and is on disk twice.
 const ROW_COUNTERS_MAX: usize = 256;
 
+/// A slot with more metrics is not sorted ahead: most of them belong to large customers, who are closed by themselves.
+const RANKED_METRICS_MAX: usize = 4_096;
+
 /// Prepared terms and buffers, which serve slot after slot. No bill depends on them.
 #[derive(Default)]
 pub struct PlainWriters {
     pub(super) rater: Rater,
     pub(super) encoder: Encoder,
     /// Of the current customer; kept for their memory.
+    series: Vec<(u32, u32)>,
     counters: Vec<FoldCounter>,
+    /// The position of each of the slot's metrics in the order of a bill. The fold sorts counters in any case, but
+    /// comparing names costs more than comparing these.
+    ranks: Vec<u32>,
     pub(super) profiles: Profiles,
     /// The profiles of rows that were read lately. `profiles` would drop them, since no customer holds them.
     pub(super) recent: Vec<Arc<Profile>>,
@@ -31,6 +38,16 @@ pub struct PlainWriters {
 }
 
 impl PlainWriters {
+    /// Prepares for the customers of a slot.
+    pub(super) fn begin_slot(&mut self, data: &SlotData) {
+        let metrics = &data.series.metrics;
+        let count = Some(metrics.len()).filter(|count| *count <= RANKED_METRICS_MAX).unwrap_or(0);
+        let mut order = Vec::from_iter(0..count);
+        order.sort_unstable_by_key(|metric| &metrics[*metric].dimensions);
+        self.ranks.resize(count, 0);
+        order.into_iter().zip(0..).for_each(|(metric, rank)| self.ranks[metric] = rank);
+    }
+
     /// The bodies of a customer's cut cycle, and whether they have to be stored. `None` where the fold fails.
     pub(super) fn close(
         &mut self,
@@ -43,8 +60,12 @@ impl PlainWriters {
             let bodies = view.fold_source_of(data, &plain.row(), plain.until, blobs)?.bills(&[]);
             return Ok(bodies.ok().map(|bodies| (bodies, true)));
         }
+        let rank = |series: u32| self.ranks.get(data.series.rows[series as usize].metric as usize).copied();
+        self.series.clear();
+        self.series.extend(data.series_of_plain(plain).map(|series| (rank(series).unwrap_or(0), series)));
+        self.series.sort_unstable_by_key(|(rank, _)| *rank);
         self.counters.clear();
-        data.add_counters(data.series_of_plain(plain), (plain.until, catalogue), &mut self.counters);
+        data.add_counters(self.series.iter().map(|(_, series)| *series), (plain.until, catalogue), &mut self.counters);
         let size: usize = self.counters.iter().map(|own| 1 + own.observations.len()).sum();
         Ok(Some((self.rater.bills((plain, catalogue), &self.counters, None, blobs)?, size > ROW_COUNTERS_MAX)))
     }

@@ -247,6 +247,13 @@ async fn exports_agree(town: &Town) -> anyhow::Result<()> {
         let expected = one_by_one(town.cluster.client(), "2026-01", dataset).await?;
         assert_eq!(rows_of(format!("{whole}/{}", dataset.file_name()))?, expected);
     }
+    for cycle in ["2026-01", "2026-02"] {
+        let folder = town.path(&format!("usage-{cycle}"));
+        town.ok(&format!("export usage --cycle {cycle} --out {folder}")).await;
+        let expected = one_by_one(town.cluster.client(), cycle, Dataset::Usage).await?;
+        assert!(expected.lines().count() > 30 && (cycle == "2026-02" || expected.contains("true")), "{expected}");
+        assert_eq!(rows_of(format!("{folder}/{}", Dataset::Usage.file_name()))?, expected);
+    }
     let totals = |folder: &str| manifest(folder).map(|own| [&own["bills"], &own["payable"]].map(Value::to_string));
     assert_eq!(totals(&whole)?, ["37", r#"{"EUR":"5.00","USD":"485.00"}"#]);
 

@@ -46,9 +46,14 @@ impl Client {
         self.parts(rpc::reports::EFFECT_PART, slots, request, |part| part.slots)
     }
 
-    /// The customers of some slots that have a cycle, with their issued bills.
-    pub fn bills_parts(&self, cycle: CycleId, slots: Range<u16>) -> ReportParts<proto::BillsPartReply> {
-        let request = move |slots| proto::BillsPartRequest { cycle: cycle.to_string(), slots };
+    /// The customers of some slots that have a cycle, with their issued bills and perhaps their usage.
+    pub fn bills_parts(
+        &self,
+        cycle: CycleId,
+        slots: Range<u16>,
+        with_usage: bool,
+    ) -> ReportParts<proto::BillsPartReply> {
+        let request = move |slots| proto::BillsPartRequest { cycle: cycle.to_string(), slots, with_usage };
         self.parts(rpc::reports::BILLS_PART, slots, request, |part| part.slots)
     }
 

@@ -1,4 +1,4 @@
-//! Exports all customers of some slots. The shards send their bills in bulk, so most customers cost no call of their
+//! Exports all customers of some slots. The shards send their bills and usage in bulk, so most customers cost no call of their
 //! own.
 
 use std::ops::Range;
@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
 use tokio::sync::mpsc;
 
+use super::dataset::Dataset;
 use super::run::{CUSTOMERS_AT_ONCE, Chunk, Selection, chunk_from};
 use crate::client::ReportParts;
 use crate::error::Error;
@@ -27,7 +28,8 @@ pub async fn export_slots(
     slots: Range<u16>,
     progress: impl Fn(u32) + Send + 'static,
 ) -> Result<BoxStream<'static, Result<Chunk, Error>>, Error> {
-    let parts = read_ahead(reader.client.bills_parts(selection.cycle, slots));
+    let with_usage = selection.datasets.contains(&Dataset::Usage);
+    let parts = read_ahead(reader.client.bills_parts(selection.cycle, slots, with_usage));
     let mut parts = parts.inspect_ok(move |part| progress(part.slots)).fuse();
     let (mut first, mut bytes) = (Vec::new(), 0);
     while bytes <= SORTED_BYTES_MAX

@@ -132,14 +132,15 @@ async fn chunk_of(reader: Arc<InvoiceReader>, selection: Arc<Selection>, hierarc
     chunk_from(reader, selection, CustomerBills { customer, is_closed, is_omitted: true, ..Default::default() }).await
 }
 
-/// The chunk of one customer. Its bills are fetched if they are omitted.
+/// The chunk of one customer. Its bills and its usage are fetched if they are omitted.
 pub(super) async fn chunk_from(
     reader: Arc<InvoiceReader>,
     selection: Arc<Selection>,
-    part: CustomerBills,
+    mut part: CustomerBills,
 ) -> Result<Chunk, Error> {
     let customer = AccountId::new(&part.customer).map_err(|error| Error::invalid(error.to_string()))?;
     let (cycle, is_closed) = (selection.cycle, part.is_closed);
+    let usage = part.has_usage.then(|| std::mem::take(&mut part.usage));
     let mut invoices = if part.is_omitted {
         // A cycle without bills is no failure.
         let request = ShowBillsRequest { cycle: cycle.to_string(), ..ShowBillsRequest::default() };
@@ -158,7 +159,13 @@ pub(super) async fn chunk_from(
     (chunk.totals.customers, chunk.totals.open) = (1, u64::from(!is_closed));
 
     if selection.datasets.contains(&Dataset::Usage) {
-        chunk.pieces.push((Dataset::Usage, Piece::Rows(usage_of(&reader.client, &customer, cycle).await?)));
+        let rows = match usage {
+            Some(usage) => {
+                usage.into_iter().map(|own| plain::usage(&customer, cycle, own)).collect::<Result<_, _>>()?
+            }
+            None => usage_of(&reader.client, &customer, cycle).await?,
+        };
+        chunk.pieces.push((Dataset::Usage, Piece::Rows(rows)));
     }
     Ok(chunk)
 }

@@ -15,8 +15,12 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::Phase;
 use reckoner_shard::machine::archive::read_archive;
 use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::fold_source::FoldCounter;
+use reckoner_shard::machine::issued_month::IssuedMonth;
+use reckoner_shard::machine::plain_fold::PlainWriters;
 use reckoner_shard::machine::query::{UsageLine, View};
-use reckoner_shard::machine::state::MeterRow;
+use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::{Blobs, MeterRow};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
@@ -80,12 +84,31 @@ pub(super) async fn with_lines<T: Send + 'static>(
         let mut lines = view.usage(&root, cycle)?;
         if let Some((archives, catalogue)) = archived {
             for (at, bytes) in archives.iter().enumerate() {
-                put_back(&mut lines, bytes, &catalogue, at > 0)?;
+                let counters = read_archive(bytes, &catalogue).map_err(ApiError::unavailable)?;
+                put_back(&mut lines, counters, &catalogue, at > 0);
             }
         }
         Ok(work(lines))
     });
     done.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+/// All counters of a plain customer in a cycle whose pages are at hand. `None` where they have to be read by [`get`].
+pub(in crate::api) fn of_plain(
+    (view, blobs): (&View, &dyn Blobs),
+    month: &IssuedMonth<'_>,
+    root: &Root,
+    writers: &mut PlainWriters,
+) -> Option<Vec<UsageCounter>> {
+    let (cycle, plain) = (month.cycle(), root.plain()?);
+    let mut lines = view.usage(&plain.name, cycle).ok()?;
+    if cycle < plain.until {
+        let (catalogue, [on_time, late]) = month.archived_counters(root, blobs, writers)?;
+        put_back(&mut lines, on_time, &catalogue, false);
+        put_back(&mut lines, late, &catalogue, true);
+    }
+    let out = |line| counters_out(line, meter_of(view, &plain.name, line), cycle, root.calendar());
+    Some(lines.iter().flat_map(out).collect())
 }
 
 /// Where a counter stands among all: series, bucket, and whether it is late. A page token is that of the page's last
@@ -155,8 +178,7 @@ async fn archive_bytes(
 }
 
 /// Adds the counters of an archive to those that are known; both are sorted as a reader expects them.
-fn put_back(lines: &mut Vec<UsageLine>, bytes: &[u8], catalogue: &Catalogue, is_late: bool) -> Result<(), ApiError> {
-    let counters = read_archive(bytes, catalogue).map_err(ApiError::unavailable)?;
+fn put_back(lines: &mut Vec<UsageLine>, counters: Vec<FoldCounter>, catalogue: &Catalogue, is_late: bool) {
     let known = lines.len();
     for counter in counters {
         let meter = catalogue.meter(counter.meter);
@@ -188,7 +210,6 @@ fn put_back(lines: &mut Vec<UsageLine>, bytes: &[u8], catalogue: &Catalogue, is_
         }
     }
     lines.sort_by(|one, other| (&one.series, one.bucket).cmp(&(&other.series, other.bucket)));
-    Ok(())
 }
 
 /// What the meter of a line counts by.

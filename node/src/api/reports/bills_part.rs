@@ -1,7 +1,8 @@
-//! The issued bills of some slots, for exports.
+//! The issued bills and the usage of some slots, for exports.
 
 use std::sync::Arc;
 
+use prost::Message as _;
 use reckoner_client::customers::CycleState;
 use reckoner_client::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
 use reckoner_shard::base::time::CycleId;
@@ -9,8 +10,10 @@ use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::Blobs;
 
 use super::slots::SlotScan;
+use crate::api::metering::counters;
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller::Caller;
@@ -32,11 +35,11 @@ pub async fn read(
 ) -> Result<BillsPartReply, ApiError> {
     let cycle = wire::cycle_named(&request.cycle)?;
     let scan = SlotScan::begin(context, request.slots, PART_CUSTOMERS).await?;
-    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle)).await?;
+    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle, request.with_usage)).await?;
     Ok(BillsPartReply { slots: scan.slot_count(), customers })
 }
 
-fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId) -> Vec<CustomerBills> {
+fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, with_usage: bool) -> Vec<CustomerBills> {
     let (mut customers, mut writers, mut bytes) = (Vec::new(), PlainWriters::default(), 0);
     for data in scan.slots() {
         let mut roots: Vec<&Root> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
@@ -57,7 +60,14 @@ fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId) -> Vec<Custome
             let own = bills.unwrap_or(CustomerBills { is_omitted: true, ..CustomerBills::default() });
             let documents = own.contracts.iter().chain([&own.hierarchy]);
             bytes += own.bills.iter().map(|bill| &bill.body).chain(documents).map(|own| own.len()).sum::<usize>();
+
+            let source = (scan.view(), scan.context.catalogues.as_ref() as &dyn Blobs);
+            let usage =
+                (with_usage && is_small).then(|| counters::of_plain(source, &month, root, &mut writers)).flatten();
+            bytes += usage.iter().flatten().map(|own| own.encoded_len()).sum::<usize>();
             customers.push(CustomerBills {
+                has_usage: usage.is_some(),
+                usage: usage.unwrap_or_default(),
                 customer: root.name().to_string(),
                 is_closed: state == CycleState::Issued,
                 ..own

@@ -26,8 +26,10 @@ use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage, PlainPage};
 use crate::machine::invoicing::archive::read_series;
 use crate::machine::invoicing::contents::{ContentId, PageReader};
+use crate::machine::invoicing::fold_source::FoldCounter;
 use crate::machine::invoicing::history::read_record;
 use crate::machine::state::{Blobs, SlotData};
+use crate::pricing::catalogue::Catalogue;
 
 /// Profiles that a reader keeps compiled.
 const RECENT_PROFILES_MAX: usize = 256;
@@ -156,6 +158,22 @@ impl<'a> IssuedMonth<'a> {
             Some(row) => row.fold(blobs, writers).filter(|body| body.payable == row.payable),
             None => decode(&self.bytes(bill, blobs, writers)?).ok(),
         }
+    }
+
+    /// The counters of a plain customer that have left memory: those of its close, and those of its correction.
+    pub fn archived_counters(
+        &self,
+        root: &Root,
+        blobs: &dyn Blobs,
+        writers: &mut PlainWriters,
+    ) -> Option<(Arc<Catalogue>, [Vec<FoldCounter>; 2])> {
+        let stored = root.plain().and_then(|plain| self.customers.get(plain.name.as_str()))?;
+        let StoredMonth::Row(place, correction) = *stored else { return None };
+        let row = writers.closed_row(place).filter(ClosedRow::has_counters)?;
+        let catalogue = blobs.catalogue(&row.cut().catalogue_hash)?;
+        let on_time = read_series(row.series.iter(), &catalogue).ok()?;
+        let late = read_series(correction.iter().flat_map(|own| &own.late), &catalogue).ok()?;
+        Some((catalogue, [on_time, late]))
     }
 
     /// A customer's row, if it has no correction and the general fold makes its bill from the row alone.

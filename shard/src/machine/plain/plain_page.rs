@@ -266,9 +266,14 @@ impl ClosedRow {
         self.plain.cut.as_ref().expect("a row has its cut")
     }
 
+    /// Whether its counters are in the row, and not in an archive beside the page.
+    pub fn has_counters(&self) -> bool {
+        self.archive.is_none()
+    }
+
     /// Whether the general fold makes its bill from the row alone.
     pub fn is_folded_again(&self) -> bool {
-        self.archive.is_none() && self.cut().machine >= GENERAL_MACHINE
+        self.has_counters() && self.cut().machine >= GENERAL_MACHINE
     }
 
     /// The record that an exception would have stored.

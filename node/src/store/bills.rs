@@ -19,13 +19,13 @@ use reckoner_shard::machine::contents::ContentId;
 
 use super::database::DiskAccess;
 use super::id_runs::RunFiles;
-use super::packs::{Copies, Extent, PackStore};
+use super::packs::{Copies, Extent, PackStore, SlotContents};
 
 /// Files that may be open at a time. Opening one reads through it, and a reader of a customer's history visits all its
 /// months in turn, so ten years of them stay open.
 const OPEN_MAX: usize = 128;
 
-/// Packs of the open files, which take about 64 MB of memory.
+/// Packs of the open files, which take about 100 MB of memory.
 const OPEN_PACKS_MAX: usize = 4_000_000;
 
 /// Files that stay open however many packs they have: the month that is closed, its corrections, and what is being read.
@@ -66,6 +66,11 @@ pub trait BillStore: Send + Sync + 'static {
     /// Puts a content in place of what is here and is damaged, or is not here.
     fn mend(&self, id: &ContentId, bytes: Bytes) -> io::Result<()> {
         self.put(vec![(*id, bytes)])
+    }
+
+    /// The same for many contents.
+    fn mend_many(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
+        contents.into_iter().try_for_each(|(id, bytes)| self.mend(&id, bytes))
     }
 
     /// Makes everything that was put durable.
@@ -185,6 +190,15 @@ impl DiskBills {
     }
 }
 
+/// Groups contents by their files, and within each by slot.
+fn by_cycle(contents: Vec<(ContentId, Bytes)>) -> impl Iterator<Item = (CycleId, Vec<SlotContents>)> {
+    let mut cycles: BTreeMap<CycleId, BTreeMap<Slot, Vec<(Hash, Bytes)>>> = BTreeMap::new();
+    for (id, bytes) in contents {
+        cycles.entry(id.cycle).or_default().entry(id.slot).or_default().push((id.hash, bytes));
+    }
+    cycles.into_iter().map(|(cycle, slots)| (cycle, slots.into_iter().collect()))
+}
+
 /// How many files stay open, given their numbers of packs from the most recently used on.
 fn files_kept(packs: impl Iterator<Item = usize>) -> usize {
     let mut sum = 0;
@@ -197,18 +211,19 @@ fn files_kept(packs: impl Iterator<Item = usize>) -> usize {
 
 impl BillStore for DiskBills {
     fn put(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
-        let mut by_slot: BTreeMap<(CycleId, Slot), Vec<(Hash, Bytes)>> = BTreeMap::new();
-        for (id, bytes) in contents {
-            if !id.is_id_run() {
-                by_slot.entry((id.cycle, id.slot)).or_default().push((id.hash, bytes));
-            } else if !self.id_runs.has(&id.hash)? {
+        let (runs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(id, _)| id.is_id_run());
+        for (id, bytes) in runs {
+            if !self.id_runs.has(&id.hash)? {
                 self.id_runs.put(&id.hash, &bytes)?;
             }
         }
-        for ((cycle, slot), contents) in by_slot {
-            self.packs(cycle, true)?.expect("it is made").put(slot, contents)?;
-        }
-        Ok(())
+        by_cycle(others).try_for_each(|(cycle, slots)| self.packs(cycle, true)?.expect("it is made").put_slots(slots))
+    }
+
+    fn mend_many(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
+        let (runs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(id, _)| id.is_id_run());
+        runs.into_iter().try_for_each(|(id, bytes)| self.mend(&id, bytes))?;
+        by_cycle(others).try_for_each(|(cycle, slots)| self.packs(cycle, true)?.expect("it is made").mend_slots(&slots))
     }
 
     fn get(&self, id: &ContentId) -> io::Result<Option<Bytes>> {
@@ -241,18 +256,19 @@ impl BillStore for DiskBills {
 
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {
         let mut missing = Vec::new();
-        for some in wanted.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot)) {
-            if some[0].is_id_run() {
-                for id in some {
+        for of_file in wanted.chunk_by(|one, next| (one.cycle, one.is_id_run()) == (next.cycle, next.is_id_run())) {
+            if of_file[0].is_id_run() {
+                for id in of_file {
                     missing.extend((!self.id_runs.has(&id.hash)?).then_some(id));
                 }
                 continue;
             }
-            let known = match self.packs(some[0].cycle, false)? {
-                Some(packs) => packs.hashes(some[0].slot)?,
-                None => Default::default(),
-            };
-            missing.extend(some.iter().filter(|id| !known.contains(&id.hash)));
+            let packs = self.packs(of_file[0].cycle, false)?;
+            for some in of_file.chunk_by(|one, next| one.slot == next.slot) {
+                let known = packs.as_ref().map(|own| own.hashes_near(some[0].slot, some.iter().map(|id| &id.hash)));
+                let known = known.transpose()?.unwrap_or_default();
+                missing.extend(some.iter().filter(|id| !known.contains(&id.hash)));
+            }
         }
         Ok(missing)
     }

@@ -27,8 +27,11 @@ const PACK_CONTENTS_MAX: usize = 512;
 /// second, and not for all that a large one brings.
 const UNFLUSHED_MAX: u64 = 16 << 20;
 
-/// Bytes that are read or written at a time.
+/// Bytes that are searched for a block at a time.
 const BUFFER_BYTES: usize = 1 << 20;
+
+/// Bytes of small contents that are written at a time.
+const WRITE_BYTES: usize = 256 << 10;
 
 /// What a disk answers for a sector that it cannot read (`EIO`).
 const UNREADABLE: i32 = 5;
@@ -59,7 +62,16 @@ struct Pack {
     block: u64,
     /// The first byte of its contents.
     begin: u64,
+    /// A bit for each of its contents, by hash. The block need not be read for a content whose bit is missing.
+    filter: u64,
 }
+
+fn filter_of<'h>(hashes: impl IntoIterator<Item = &'h Hash>) -> u64 {
+    hashes.into_iter().fold(0, |filter, hash| filter | 1 << (hash[0] % 64))
+}
+
+/// The contents of one slot, under their blake3 hashes.
+pub type SlotContents = (Slot, Vec<(Hash, Bytes)>);
 
 /// Where one copy of a content lies.
 pub struct Extent {
@@ -110,14 +122,14 @@ impl PackStore {
             if block.is_last {
                 // The first one is damaged.
                 let begin = at.checked_sub(contents);
-                found.extend(begin.map(|begin| (Pack { block: at, begin }, block, false)));
+                found.extend(begin.map(|begin| (block.pack(at, begin), block, false)));
                 at += length;
                 continue;
             }
             let begin = at + length;
             let last = self.block(begin + contents)?;
             let is_whole = last.is_some_and(|last| last.is_last && last.rows == block.rows);
-            found.push((Pack { block: at, begin }, block, is_whole));
+            found.push((block.pack(at, begin), block, is_whole));
             at = if is_whole { begin + contents + length } else { begin };
         }
 
@@ -169,13 +181,15 @@ impl PackStore {
 
     /// The block at a place; `None` where there is none, or a damaged one.
     fn block(&self, at: u64) -> io::Result<Option<Block>> {
-        let mut bytes = vec![0; FIXED_BYTES];
+        // Every block names at least one content, and most name no more.
+        let least = Block::length_of(1) as usize;
+        let mut bytes = vec![0; least];
         if !self.read_at(&mut bytes, at)? || !bytes.starts_with(&MARK) {
             return Ok(None);
         }
         let contents = u16::from_be_bytes([bytes[FIXED_BYTES - 2], bytes[FIXED_BYTES - 1]]);
         bytes.resize(Block::length_of(contents.into()) as usize, 0);
-        if !self.read_at(&mut bytes[FIXED_BYTES..], at + FIXED_BYTES as u64)? {
+        if bytes.len() > least && !self.read_at(&mut bytes[least..], at + least as u64)? {
             return Ok(None);
         }
         Block::from_bytes(&bytes, &self.disk.formats)
@@ -187,43 +201,70 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::StorageFull`] while it has no room for them.
     pub fn put(&self, slot: Slot, contents: Vec<(Hash, Bytes)>) -> io::Result<()> {
+        self.put_slots(vec![(slot, contents)])
+    }
+
+    /// The same for several slots, each named once. They share their writes.
+    ///
+    /// # Errors
+    /// As [`PackStore::put`].
+    pub fn put_slots(&self, mut slots: Vec<SlotContents>) -> io::Result<()> {
         let mut end = self.end.lock();
-        let mut known = self.hashes(slot)?;
-        let new: Vec<(Hash, Bytes)> = contents.into_iter().filter(|(hash, _)| known.insert(*hash)).collect();
-        if new.is_empty() {
+        for (slot, contents) in &mut slots {
+            let mut known = self.hashes_near(*slot, contents.iter().map(|(hash, _)| hash))?;
+            contents.retain(|(hash, _)| known.insert(*hash));
+        }
+        let mut new = slots.iter().flat_map(|(_, contents)| contents).peekable();
+        if new.peek().is_none() {
             return Ok(());
         }
-        let bytes = new.iter().map(|(_, bytes)| bytes.len() as u64).sum();
+        let bytes = new.map(|(_, bytes)| bytes.len() as u64).sum();
         self.disk.room.ask(bytes, &format!("bills in {}", self.path.display()))?;
-        new.chunks(PACK_CONTENTS_MAX).try_for_each(|contents| self.put_pack(&mut end, slot, contents))
+        self.put_packs(&mut end, &slots)
     }
 
     /// Puts a content whatever is here under its hash: a reader takes the one that is right.
     pub fn mend(&self, slot: Slot, hash: Hash, bytes: Bytes) -> io::Result<()> {
-        self.put_pack(&mut self.end.lock(), slot, &[(hash, bytes)])
+        self.mend_slots(&[(slot, vec![(hash, bytes)])])
     }
 
-    fn put_pack(&self, end: &mut End, slot: Slot, contents: &[(Hash, Bytes)]) -> io::Result<()> {
-        let rows = contents.iter().map(|(hash, bytes)| (*hash, bytes.len() as u64)).collect();
-        let mut block = Block { is_last: false, slot, flushed: end.flushed, rows };
+    /// The same for many contents.
+    pub fn mend_slots(&self, slots: &[SlotContents]) -> io::Result<()> {
+        self.put_packs(&mut self.end.lock(), slots)
+    }
 
-        // What a write left that failed is written over.
-        let mut file = BufWriter::with_capacity(
-            BUFFER_BYTES.min((2 * block.length() + block.contents_length()) as usize),
-            &self.file,
-        );
-        file.seek(SeekFrom::Start(end.written))?;
-        file.write_all(&block.to_bytes(&self.disk.formats))?;
-        contents.iter().try_for_each(|(_, bytes)| file.write_all(bytes))?;
-        block.is_last = true;
-        file.write_all(&block.to_bytes(&self.disk.formats))?;
-        file.flush()?;
+    /// Writes until a flush is due, and then goes on.
+    fn put_packs(&self, end: &mut End, slots: &[SlotContents]) -> io::Result<()> {
+        let packs = slots.iter().flat_map(|(slot, all)| all.chunks(PACK_CONTENTS_MAX).map(|some| (*slot, some)));
+        let mut packs = packs.peekable();
+        while packs.peek().is_some() {
+            // What a write left that failed is written over.
+            let mut file = BufWriter::with_capacity(WRITE_BYTES, &self.file);
+            file.seek(SeekFrom::Start(end.written))?;
+            let (mut at, mut written) = (end.written, Vec::new());
+            while let Some((slot, contents)) = packs.next_if(|_| written.is_empty() || at - end.flushed < UNFLUSHED_MAX)
+            {
+                let rows = contents.iter().map(|(hash, bytes)| (*hash, bytes.len() as u64)).collect();
+                let mut block = Block { is_last: false, slot, flushed: end.flushed, rows };
+                file.write_all(&block.to_bytes(&self.disk.formats))?;
+                contents.iter().try_for_each(|(_, bytes)| file.write_all(bytes))?;
+                block.is_last = true;
+                file.write_all(&block.to_bytes(&self.disk.formats))?;
+                written.push((slot, block.pack(at, at + block.length()), contents));
+                at += 2 * block.length() + block.contents_length();
+            }
+            file.flush()?;
 
-        let pack = Pack { block: end.written, begin: end.written + block.length() };
-        end.written = pack.begin + block.contents_length() + block.length();
-        self.packs.write().entry(slot).or_default().push(pack);
-        self.lost.write().retain(|(of, hash)| *of != slot || !block.rows.iter().any(|(new, _)| new == hash));
-        if end.written - end.flushed >= UNFLUSHED_MAX { self.flush_to(end) } else { Ok(()) }
+            end.written = at;
+            for (slot, pack, contents) in written {
+                self.packs.write().entry(slot).or_default().push(pack);
+                self.lost.write().retain(|(of, hash)| *of != slot || !contents.iter().any(|(new, _)| new == hash));
+            }
+            if end.written - end.flushed >= UNFLUSHED_MAX {
+                self.flush_to(end)?;
+            }
+        }
+        Ok(())
     }
 
     /// The content under `hash`, checked.
@@ -231,7 +272,7 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     pub fn get(&self, slot: Slot, hash: &Hash) -> io::Result<Option<Bytes>> {
-        self.read(&self.index(slot)?, hash).inspect_err(|error| {
+        self.read(&self.index_of(slot, filter_of([hash]))?, hash).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
                 self.lost.write().insert((slot, *hash));
             }
@@ -240,8 +281,13 @@ impl PackStore {
 
     /// Where the contents of a slot lie.
     pub fn index(&self, slot: Slot) -> io::Result<Vec<Extent>> {
+        self.index_of(slot, u64::MAX)
+    }
+
+    /// The same for the packs that may have any of some contents.
+    fn index_of(&self, slot: Slot, filter: u64) -> io::Result<Vec<Extent>> {
         let mut index = Vec::new();
-        for pack in self.packs_of(slot) {
+        for pack in self.packs_of(slot, filter) {
             let mut begin = pack.begin;
             for (hash, length) in self.block(pack.block)?.into_iter().flat_map(|block| block.rows) {
                 index.push(Extent { hash, begin, length });
@@ -293,7 +339,16 @@ impl PackStore {
 
     /// The hashes of everything that is here of a slot.
     pub fn hashes(&self, slot: Slot) -> io::Result<BTreeSet<Hash>> {
-        let mut hashes: BTreeSet<Hash> = self.index(slot)?.into_iter().map(|extent| extent.hash).collect();
+        self.hashes_of(slot, u64::MAX)
+    }
+
+    /// Those of some hashes that are here, and others that lie beside them.
+    pub fn hashes_near<'h>(&self, slot: Slot, wanted: impl Iterator<Item = &'h Hash>) -> io::Result<BTreeSet<Hash>> {
+        self.hashes_of(slot, filter_of(wanted))
+    }
+
+    fn hashes_of(&self, slot: Slot, filter: u64) -> io::Result<BTreeSet<Hash>> {
+        let mut hashes: BTreeSet<Hash> = self.index_of(slot, filter)?.into_iter().map(|extent| extent.hash).collect();
         let lost = self.lost.read();
         hashes.retain(|hash| !lost.contains(&(slot, *hash)));
         Ok(hashes)
@@ -304,8 +359,8 @@ impl PackStore {
         self.packs.read().values().map(Vec::len).sum()
     }
 
-    fn packs_of(&self, slot: Slot) -> Vec<Pack> {
-        self.packs.read().get(&slot).cloned().unwrap_or_default()
+    fn packs_of(&self, slot: Slot, filter: u64) -> Vec<Pack> {
+        self.packs.read().get(&slot).into_iter().flatten().filter(|pack| pack.filter & filter != 0).copied().collect()
     }
 
     /// Makes everything that was put durable.
@@ -354,6 +409,10 @@ impl Block {
 
     fn length(&self) -> u64 {
         Self::length_of(self.rows.len())
+    }
+
+    fn pack(&self, block: u64, begin: u64) -> Pack {
+        Pack { block, begin, filter: filter_of(self.rows.iter().map(|(hash, _)| hash)) }
     }
 
     fn contents_length(&self) -> u64 {
@@ -434,6 +493,25 @@ mod tests {
         check(&store);
         drop(store);
         check(&month.open());
+    }
+
+    #[test]
+    fn slots_that_are_put_together_come_back_apart() {
+        let month = Month(tempfile::tempdir().unwrap());
+        // Together they need a flush between them.
+        let of_slot = |slot: u16| [usize::from(slot), (UNFLUSHED_MAX / 50) as usize].map(content).to_vec();
+        let slots: Vec<SlotContents> = (0..70).map(|slot| (Slot(slot), of_slot(slot))).collect();
+        let store = month.open();
+        store.put_slots(slots.clone()).unwrap();
+        store.put_slots(slots.clone()).unwrap();
+        store.flush().unwrap();
+        for store in [store, month.open()] {
+            assert_eq!(store.count(), 70, "what is there is not written again");
+            for (slot, contents) in &slots {
+                assert!(contents.iter().all(|(hash, bytes)| store.get(*slot, hash).unwrap().as_ref() == Some(bytes)));
+                assert_eq!(store.get(Slot(slot.0 + 1), &contents[0].0).unwrap(), None);
+            }
+        }
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl WriteBehind {
         let new = self.store.missing(&ids)?;
         self.store.put(queued.clone().into_iter().collect())?;
         // A page leads to the bills of many customers. With a second copy, a node alone survives a bad sector in it.
-        new.iter().filter(|id| !id.is_id_run()).try_for_each(|id| self.store.mend(id, queued[id].clone()))?;
+        self.store.mend_many(new.iter().filter(|id| !id.is_id_run()).map(|id| (*id, queued[id].clone())).collect())?;
         self.store.flush()?;
         self.queue.lock().retain(|id, _| !queued.contains_key(id));
         Ok(())

@@ -217,7 +217,17 @@ crate::base::schema::written_as!(Money, "amount", {"type": "string", "pattern": 
 impl Money {
     /// `quantity * rate`, exact in 256 bits and rounded half up once to 12 decimals. `None` on overflow, which limits
     /// at push and apply keep out of every fold.
+    #[inline]
     pub fn of(quantity: Quantity, rate: Rate) -> Option<Money> {
+        // Whole units at a rate of up to 12 decimals need no rounding, and so no slow division of 128 bits.
+        const UNIT: u64 = power_of_ten(SCALE) as u64;
+        const STEP: u64 = power_of_ten(RATE_SCALE - SCALE) as u64;
+        if let (Ok(quantity), Ok(rate)) = (u64::try_from(quantity.0), u64::try_from(rate.0))
+            && quantity.is_multiple_of(UNIT)
+            && rate.is_multiple_of(STEP)
+        {
+            return Some(Money(i128::from(quantity / UNIT) * i128::from(rate / STEP)));
+        }
         multiply_divide(quantity.0, rate.0, power_of_ten(RATE_SCALE), Rounding::HalfUp).map(Money)
     }
 

@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 use super::adjustments::returned::ReturnedCharge;
 use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
-use super::charge_names::ChargeNames;
 use super::clauses::derived::{DerivedLine, derived};
+use super::fold_memory::FoldMemory;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
 use super::rating::usage_stage::{ChargeReason, PricedSeries};
@@ -126,13 +126,17 @@ impl<'a> Draft<'a> {
     }
 
     /// With room for this many series and usage lines, and for what clauses add to a small bill.
-    pub(in crate::billing) fn with_room(payer: &'a AccountId, series: usize, lines: usize) -> Draft<'a> {
+    pub(in crate::billing) fn with_room(
+        payer: &'a AccountId,
+        (series, lines): (usize, usize),
+        memory: &FoldMemory,
+    ) -> Draft<'a> {
         let more = series.min(16) + 1;
         Draft {
             items: Vec::with_capacity(series),
             net: Vec::with_capacity(series + more),
             by_item: Vec::with_capacity(series + more),
-            lines: Vec::with_capacity(lines + more),
+            lines: memory.lines.take(lines + more),
             ..Draft::new(payer)
         }
     }
@@ -346,7 +350,7 @@ pub struct Terms<'a> {
     pub interim: bool,
     /// Those that are a bill of their own are in it.
     pub own_shortfalls: bool,
-    pub charge_names: &'a ChargeNames,
+    pub memory: &'a FoldMemory,
 }
 
 impl<'a> Terms<'a> {

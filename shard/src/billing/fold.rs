@@ -2,23 +2,19 @@
 //! reads no clock and no state; the order in which counters come does not matter.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use smallvec::{SmallVec, smallvec};
-
-use super::adjustments::paid_terms::{exchange_of, return_taxes};
+use super::adjustments::paid_terms::return_taxes;
 use super::adjustments::payments::PaymentNotes;
 use super::adjustments::return_stage::{Returns, give_back};
 use super::adjustments::tallies::{ReturnedTally, Tallies};
 use super::adjustments::year_returns::{self, YearReturns, year_returns};
 use super::annual::annual_tiers::year_pools;
 use super::annual::year_ladders::{YearLadders, year_of_fold};
-use super::body::bill::{
-    BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
-};
-use super::charge_names::ChargeNames;
+use super::bill_builder::BillBuilder;
+use super::body::bill::{BillBody, CounterValue, Line, UnpricedUsage};
 use super::clauses::deficit::charge_deficit;
-use super::draft::{Charge, Draft, Terms, narrowest};
+use super::draft::{Draft, Terms, narrowest};
+use super::fold_memory::FoldMemory;
 use super::input::{FoldError, FoldInput};
 use super::plans::fees::{self, Fees};
 use super::plans::grants::Grant;
@@ -26,10 +22,9 @@ use super::plans::plan_terms::{PlanTerms, expand};
 use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
 use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge};
 use super::usage_lines::begin_drafts;
-use crate::base::money::{Money, Quantity, checked_sum};
+use crate::base::money::Quantity;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::order::Stage;
-use crate::pricing::rounding::RoundingRule;
 
 /// The bills of a hierarchy's cycle, one for each payer with usage, by payer.
 pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
@@ -44,7 +39,7 @@ pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsL
     let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
     let (expanded, plans) = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle)).unzip();
     let plans = plans.unwrap_or_default();
-    let (bodies, left) = fold_under(input, (expanded.as_ref().or(contract), &plans), &ChargeNames::default())?;
+    let (bodies, left) = fold_under(input, (expanded.as_ref().or(contract), &plans), &FoldMemory::default())?;
     Ok((bodies, plans.grants.into_iter().zip(left).collect()))
 }
 
@@ -52,7 +47,7 @@ pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsL
 pub(super) fn fold_under<'a>(
     input: &FoldInput<'a>,
     (contract, plans): (Option<&'a Contract>, &'a PlanTerms),
-    charge_names: &ChargeNames,
+    memory: &FoldMemory,
 ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     let sized = sized_series(input);
@@ -78,6 +73,7 @@ pub(super) fn fold_under<'a>(
         spans: &spans,
         year: year_of_fold(input),
         ladders: YearLadders::new(input),
+        memory,
     };
     let mut charged = charge(catalogue, &context, &used, &selectors, &counters)?;
     let (settled, tallies) = match subscriber.is_some() || !charged.taken_back.is_empty() {
@@ -93,7 +89,7 @@ pub(super) fn fold_under<'a>(
         let (series, meter, reason) = (used.series.clone(), meter.id.clone(), *reason);
         unpriced.entry(used.payer).or_default().push(UnpricedUsage { series, meter, counted, reason });
     }
-    let mut drafts = begin_drafts(&used, &mut charged, unpriced.keys().copied())?;
+    let mut drafts = begin_drafts(&used, &mut charged, unpriced.keys().copied(), memory)?;
     take_back(input, tallies, &mut drafts).ok_or_else(credit_overflow)?;
     let paid_overflow = || FoldError::Overflow { what: "the amount paid for creditable charges".to_owned() };
     let notes = |terms| PaymentNotes { input, used: &used, year: context.year, terms };
@@ -114,7 +110,7 @@ pub(super) fn fold_under<'a>(
             input,
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
-            charge_names,
+            memory,
         };
         let bit = |stage: &Stage| 1u32 << *stage as u32;
         let with_clauses = contract.clauses.iter().flat_map(Clause::stages).fold(0, |all, stage| all | bit(stage));
@@ -133,9 +129,8 @@ pub(super) fn fold_under<'a>(
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
-    let (numbers, pools) = (smallvec![None; charged.pools.len()], &mut charged.pools);
-    let quantities = &charged.quantities;
-    let mut builder = BillBuilder { input, contract, stages, used: &used, quantities, pools, numbers };
+    let usage = (&used[..], &charged.quantities[..], &mut charged.pools[..]);
+    let mut builder = BillBuilder::new(input, (contract, stages), usage, memory);
     let (count, mut bodies) = (drafts.len(), Vec::with_capacity(drafts.len()));
     for draft in &mut drafts {
         let is_last = bodies.len() + 1 == count;
@@ -188,153 +183,6 @@ fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts:
         draft.returned_tallies.push(own);
     }
     Some(())
-}
-
-/// What all bodies of a hierarchy share.
-struct BillBuilder<'a> {
-    input: &'a FoldInput<'a>,
-    contract: Option<&'a Contract>,
-    stages: &'a [Stage],
-    used: &'a [PricedSeries<'a>],
-    quantities: &'a [i128],
-    pools: &'a mut [SharedPool],
-    /// The number of each pool on the bill that is being built, if that has it.
-    numbers: SmallVec<[Option<u32>; 8]>,
-}
-
-impl BillBuilder<'_> {
-    fn body(
-        &mut self,
-        unpriced: Vec<UnpricedUsage>,
-        draft: &mut Draft<'_>,
-        is_last: bool,
-    ) -> Result<BillBody, FoldError> {
-        let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
-        let (payer, mut lines) = (draft.payer, std::mem::take(&mut draft.lines));
-        let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
-
-        // The exact total becomes the payable by conversion or by rounding.
-        let total = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
-        let by_item = checked_sum(draft.net.iter().copied()).ok_or_else(overflow)?;
-        assert!(total == by_item, "lines and items sum to the same total");
-        let exchange = exchange_of(self.input, payer);
-        let payable = match &exchange {
-            Some(exchange) => exchange.payable(total, catalogue.rounding.mode).ok_or_else(overflow)?,
-            None => round(total, &catalogue.rounding, &mut lines).ok_or_else(overflow)?,
-        };
-        let whole = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
-        let due = if exchange.is_some() { total } else { payable };
-        assert!(whole == due, "all lines sum to the payable, or to what is converted");
-
-        let pools = self.pools_of(&mut lines, is_last);
-        let mut items = Vec::with_capacity(draft.net.len());
-        items.extend(draft.items.iter().map(|index| self.item(*index)));
-        items.extend(draft.charges.drain(..).map(item_of));
-        let balances = match draft.balances.is_empty() {
-            true => Vec::new(),
-            false => std::mem::take(&mut draft.balances).into_values().collect(),
-        };
-        Ok(BillBody {
-            root: hierarchy.root.clone(),
-            payer: payer.clone(),
-            pro_forma: None,
-            currency: exchange.as_ref().map_or(catalogue.currency, |exchange| exchange.to),
-            exchange,
-            cycle,
-            until: self.input.interim.then_some(self.input.until),
-            catalogue: CatalogueVersion {
-                name: catalogue.name.clone(),
-                effective: catalogue.effective,
-                hash: catalogue.hash,
-            },
-            contract: self
-                .contract
-                .map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
-            machine: self.input.machine,
-            stages: self.stages.to_vec(),
-            difference: None,
-            refund: None,
-            items,
-            pools,
-            lines,
-            unpriced,
-            balances,
-            total,
-            already_refunded: Money::ZERO,
-            payable,
-        })
-    }
-
-    /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.
-    fn pools_of(&mut self, lines: &mut [Line], is_last: bool) -> Vec<SharedPool> {
-        if self.pools.is_empty() {
-            return Vec::new();
-        }
-        let mut listed = SmallVec::<[usize; 8]>::new();
-        for index in lines.iter_mut().filter_map(|line| line.pool.as_mut()) {
-            let at = *index as usize;
-            *index = *self.numbers[at].get_or_insert_with(|| {
-                listed.push(at);
-                listed.len() as u32 - 1
-            });
-        }
-        let own = |at: &usize| {
-            self.numbers[*at] = None;
-            let pool = &mut self.pools[*at];
-            if !is_last {
-                return pool.clone();
-            }
-            let (keys, slices) = (std::mem::take(&mut pool.keys), std::mem::take(&mut pool.slices));
-            SharedPool { id: pool.id.clone(), keys, quantity: pool.quantity, slices }
-        };
-        listed.iter().map(own).collect()
-    }
-
-    #[inline]
-    fn item(&self, index: usize) -> Item {
-        let used = &self.used[index];
-        let (meter, sku) = (self.input.catalogue.meter(used.measured.meter), self.input.catalogue.sku(used.sku));
-        Item {
-            series: used.series.clone(),
-            meter: Some(meter.id.clone()),
-            sku: sku.id.clone(),
-            unit: sku.unit.clone(),
-            counted: CounterValue { value: used.measured.shown, scale: meter.scale, records: used.records },
-            quantity: Quantity(self.quantities[index]),
-        }
-    }
-}
-
-/// What a clause charges, as an item.
-pub(super) fn item_of(charge: Charge) -> Item {
-    Item {
-        series: charge.series,
-        meter: None,
-        sku: charge.clause.into(),
-        unit: Arc::default(),
-        counted: CounterValue::default(),
-        quantity: Quantity::ZERO,
-    }
-}
-
-/// The last stage: from the exact total to the payable, by a line of its own where they differ.
-pub(super) fn round(total: Money, rule: &RoundingRule, lines: &mut Vec<Line>) -> Option<Money> {
-    let payable = rule.round(total)?;
-    let amount = payable.checked_sub(total)?;
-    if !amount.is_zero() {
-        lines.push(Line {
-            id: lines.len() as u32 + 1,
-            stage: Stage::Rounding,
-            item: None,
-            source: Source::Rounding,
-            quantity: None,
-            rate: None,
-            amount,
-            pool: None,
-            slice: None,
-        });
-    }
-    Some(payable)
 }
 
 #[cfg(test)]

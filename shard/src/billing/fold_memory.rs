@@ -1,36 +1,104 @@
-//! The dimensions of the items that clauses charge, such as a tax on one service. Bill after bill has the same ones, so
-//! they are made once.
+//! The memory that one fold leaves to the next. A bulk close makes millions of small bills, and allocating their parts
+//! anew takes each of them through memory that is not in the processor's cache. No bill depends on what is kept here.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
+use super::body::bill::{BillBody, Item, Line, SharedPool};
+use super::rating::usage_stage::ChargePart;
 use crate::base::id::ClauseId;
-use crate::base::text::is_same_text;
+use crate::base::text::{Ends, is_same_text};
 use crate::usage::series::Dimensions;
 
-/// About 1 MB.
-const KNOWN_MAX: usize = 4_096;
+/// Dimensions of charges that are kept: about 1 MB.
+const CHARGE_NAMES_MAX: usize = 4_096;
 
-/// Only looked up, and no bill depends on what it holds.
+/// Longer lists belong to large bills, and are freed.
+const KEPT_MAX: usize = 512;
+
+/// The parts of an item that it shares with its series and its SKU.
+pub(super) type SharedParts = (Arc<Dimensions>, Arc<str>);
+
+/// Starts empty. It serves one fold at a time.
 #[derive(Default)]
-pub struct ChargeNames(RefCell<HashTable<Arc<Dimensions>>>);
+pub struct FoldMemory {
+    /// Of the items that clauses charge, such as a tax on one service. Only looked up.
+    charge_names: RefCell<HashTable<Arc<Dimensions>>>,
+    pub(super) charges: Spare<ChargePart>,
+    pub(super) lines: Spare<Line>,
+    pub(super) items: Spare<Item>,
+    /// Of the items of the bill before. Counting a reference is slow where other threads count the same one.
+    pub(super) shared: Cell<Vec<SharedParts>>,
+    /// With room for their keys and slices.
+    pools: RefCell<Vec<SharedPool>>,
+}
 
-impl ChargeNames {
-    /// The service, with the clause as usage type.
-    pub fn of(&self, service: &str, clause: &ClauseId) -> Arc<Dimensions> {
-        let (mut known, clause) = (self.0.borrow_mut(), clause.as_str());
-        let hash = |service: &str, clause: &str| FixedState::default().hash_one((service, clause));
+/// An empty list that has room.
+pub(super) struct Spare<T>(Cell<Vec<T>>);
+
+impl<T> Default for Spare<T> {
+    fn default() -> Self {
+        Spare(Cell::default())
+    }
+}
+
+impl<T> Spare<T> {
+    pub fn take(&self, room: usize) -> Vec<T> {
+        let mut list = self.0.take();
+        list.reserve_exact(room);
+        list
+    }
+
+    pub fn put(&self, mut list: Vec<T>) {
+        if list.capacity() <= KEPT_MAX {
+            list.clear();
+            self.0.set(list);
+        }
+    }
+}
+
+impl FoldMemory {
+    /// Takes the memory of a body that is no longer needed.
+    pub fn recycle(&self, body: &mut BillBody) {
+        if body.lines.len().max(body.items.len()) > KEPT_MAX {
+            return;
+        }
+        let mut shared = self.shared.take();
+        shared.clear();
+        shared.extend(body.items.drain(..).rev().map(|item| (item.series.dimensions, item.unit)));
+        self.shared.set(shared);
+        self.items.put(std::mem::take(&mut body.items));
+        self.lines.put(std::mem::take(&mut body.lines));
+
+        let mut pools = self.pools.borrow_mut();
+        if pools.len() < KEPT_MAX {
+            pools.append(&mut body.pools);
+        }
+    }
+
+    /// A pool of an earlier bill, to be overwritten.
+    pub(super) fn spare_pool(&self) -> Option<SharedPool> {
+        self.pools.borrow_mut().pop()
+    }
+
+    /// The dimensions of a clause's charge: the service, with the clause as usage type.
+    pub(super) fn charge_name(&self, service: &str, clause: &ClauseId) -> Arc<Dimensions> {
+        let (mut known, clause) = (self.charge_names.borrow_mut(), clause.as_str());
+        let hash = |service: &str, clause: &str| {
+            let [service, clause] = [service, clause].map(|text| Ends::of(text.as_bytes()).words);
+            FixedState::default().hash_one((service.0 ^ clause.1.rotate_left(32), service.1 ^ clause.0))
+        };
         let is_it =
             |own: &Arc<Dimensions>| is_same_text(&own.service, service) && is_same_text(&own.usage_type, clause);
         if let Some(dimensions) = known.find(hash(service, clause), is_it) {
             return dimensions.clone();
         }
 
-        if known.len() >= KNOWN_MAX {
+        if known.len() >= CHARGE_NAMES_MAX {
             known.clear();
         }
         let (operation, region, attributes) = Default::default();
@@ -38,4 +106,10 @@ impl ChargeNames {
         let hash_of = |own: &Arc<Dimensions>| hash(&own.service, &own.usage_type);
         known.insert_unique(hash(service, clause), Arc::new(new), hash_of).get().clone()
     }
+}
+
+/// Another reference to `wanted`, which is `spare` if that is one.
+#[inline]
+pub(super) fn share<T: ?Sized>(wanted: &Arc<T>, spare: Option<Arc<T>>) -> Arc<T> {
+    spare.filter(|spare| Arc::ptr_eq(spare, wanted)).unwrap_or_else(|| wanted.clone())
 }

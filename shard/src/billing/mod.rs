@@ -4,9 +4,10 @@
 // One folder for each subject. Public modules keep the paths they were released with.
 pub(crate) mod adjustments;
 pub(crate) mod annual;
+mod bill_builder;
 pub(crate) mod body;
-pub(crate) mod charge_names;
 mod clauses;
+pub(crate) mod fold_memory;
 pub(crate) mod invoicing;
 pub(crate) mod plans;
 pub(crate) mod prepared;

@@ -2,8 +2,8 @@
 //! them costs more than the fold of a small customer.
 
 use super::body::bill::BillBody;
-use super::charge_names::ChargeNames;
 use super::fold::fold_under;
+use super::fold_memory::FoldMemory;
 use super::input::{FoldError, FoldInput};
 use super::plans::plan_terms::{PlanTerms, expand};
 use crate::account::tree::Hierarchy;
@@ -40,7 +40,7 @@ impl PreparedTerms {
     }
 
     /// The same as [`super::fold::fold`], for an input with this hierarchy and contract.
-    pub fn fold<'a>(&'a self, input: &FoldInput<'a>, names: &ChargeNames) -> Result<Vec<BillBody>, FoldError> {
-        fold_under(input, (self.contract.as_ref(), &self.plans), names).map(|(bodies, _)| bodies)
+    pub fn fold<'a>(&'a self, input: &FoldInput<'a>, memory: &FoldMemory) -> Result<Vec<BillBody>, FoldError> {
+        fold_under(input, (self.contract.as_ref(), &self.plans), memory).map(|(bodies, _)| bodies)
     }
 }

@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use super::body::bill::{Line, Source};
 use super::draft::Draft;
+use super::fold_memory::FoldMemory;
 use super::input::FoldError;
 use super::rating::usage_stage::{Draw, PricedSeries, UsageCharges};
 use crate::base::id::AccountId;
@@ -16,13 +17,14 @@ pub(super) fn begin_drafts<'a>(
     used: &[PricedSeries<'a>],
     charged: &mut UsageCharges<'a>,
     with_unpriced: impl Iterator<Item = &'a AccountId>,
+    memory: &FoldMemory,
 ) -> Result<Vec<Draft<'a>>, FoldError> {
     // Charges are large, so their positions are sorted: by series, and within one in the order in which they were made.
     let mut charges = std::mem::take(&mut charged.charges);
     let mut order: SmallVec<[(u32, u32); 32]> = charges.iter().map(|charge| charge.item as u32).zip(0..).collect();
     order.sort_unstable_by_key(|(item, position)| u64::from(*item) << 32 | u64::from(*position));
 
-    let (mut drafts, mut rest, mut at) = (empty_drafts(used, &order), &order[..], 0);
+    let (mut drafts, mut rest, mut at) = (empty_drafts(used, &order, memory), &order[..], 0);
     for (index, used) in used.iter().enumerate() {
         let own;
         (own, rest) = rest.split_at(rest.iter().take_while(|(item, _)| *item as usize == index).count());
@@ -49,6 +51,7 @@ pub(super) fn begin_drafts<'a>(
             })?;
         }
     }
+    memory.charges.put(charges);
     drafts.retain(|draft| !draft.items.is_empty());
 
     // A payer without usage may still need a bill.
@@ -65,7 +68,7 @@ pub(super) fn begin_drafts<'a>(
 }
 
 /// A draft for each payer, with room for its series and their charges. `charges` are sorted by their series.
-fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)]) -> Vec<Draft<'a>> {
+fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)], memory: &FoldMemory) -> Vec<Draft<'a>> {
     // Series of one payer mostly follow each other.
     let (mut sizes, mut rest, mut until) = (SmallVec::<[_; 2]>::new(), charges, 0);
     for run in used.chunk_by(|one, next| std::ptr::eq(one.payer, next.payer)) {
@@ -79,7 +82,7 @@ fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)]) -> Vec<Dr
     let mut drafts: Vec<Draft<'a>> = Vec::with_capacity(1);
     for runs in sizes.chunk_by(|one, next| one.0 == next.0) {
         let (series, lines) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.1, sum.1 + run.2));
-        drafts.push(Draft::with_room(runs[0].0, series, lines));
+        drafts.push(Draft::with_room(runs[0].0, (series, lines), memory));
     }
     drafts
 }

@@ -386,8 +386,12 @@ impl Counters {
     /// Forgets what a series counted in a cycle that is archived; late deltas stay.
     pub fn forget(&mut self, number: u32, cycle: u32) {
         self.lanes[lane_of(cycle)].forget(number);
-        self.buckets.forget(number, cycle);
-        self.observations.forget(number, cycle);
+        if !self.buckets.is_empty() {
+            self.buckets.forget(number, cycle);
+        }
+        if self.observations.has_entries() {
+            self.observations.forget(number, cycle);
+        }
     }
 
     /// Makes the level at the end of a cycle, which is forgotten next, the level that the next one begins with. What

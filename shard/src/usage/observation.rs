@@ -165,6 +165,10 @@ impl ObservationTable {
         }
     }
 
+    pub(super) fn has_entries(&self) -> bool {
+        !self.groups.is_empty()
+    }
+
     /// All entries, in an order that follows from them alone.
     pub fn iter(&self) -> impl Iterator<Item = (&ObservationKey, &Observation)> {
         self.groups.values().flat_map(|group| group.iter())

@@ -63,8 +63,10 @@ impl<T> Recent<T> {
     }
 
     fn put(&mut self, hash: u64, value: impl FnOnce() -> T) {
-        if let Some(place) = self.0.get_mut(hash as usize % RECENT_MAX) {
-            *place = Some(Box::new(value()));
+        match self.0.get_mut(hash as usize % RECENT_MAX) {
+            Some(Some(known)) => **known = value(),
+            Some(empty) => *empty = Some(Box::new(value())),
+            None => (),
         }
     }
 }

@@ -30,11 +30,18 @@ pub(super) struct Table {
 }
 
 struct Entry {
+    ends: Ends,
     /// Its position in `values`.
-    value: Range<usize>,
+    at: usize,
     /// The latest bill that used it, and its number there.
     bill: u64,
     number: u32,
+}
+
+impl Entry {
+    fn value(&self) -> Range<usize> {
+        self.at..self.at + self.ends.length
+    }
 }
 
 #[inline(always)]
@@ -55,9 +62,10 @@ impl Table {
     }
 
     pub fn find(&self, value: &[u8]) -> Option<ValueId> {
+        let ends = Ends::of(value);
         let is_it = |id: &ValueId| {
-            let own = self.value(*id);
-            Ends::of(own) == Ends::of(value) && (Ends::of(own).is_whole() || own == value)
+            let own = &self.entries[*id as usize];
+            own.ends == ends && (ends.is_whole() || self.values[own.value()] == *value)
         };
         self.index.find(hash_of(value), is_it).copied()
     }
@@ -70,15 +78,10 @@ impl Table {
     fn remember(&mut self, value: &[u8]) -> ValueId {
         let Table { entries, values, index, .. } = self;
         let id = entries.len() as ValueId;
-        entries.push(Entry { value: values.len()..values.len() + value.len(), bill: 0, number: 0 });
+        entries.push(Entry { ends: Ends::of(value), at: values.len(), bill: 0, number: 0 });
         values.extend_from_slice(value);
-        index.insert_unique(hash_of(value), id, |id| hash_of(&values[entries[*id as usize].value.clone()]));
+        index.insert_unique(hash_of(value), id, |id| hash_of(&values[entries[*id as usize].value()]));
         id
-    }
-
-    #[inline]
-    fn value(&self, id: ValueId) -> &[u8] {
-        &self.values[self.entries[id as usize].value.clone()]
     }
 
     /// The number of a value in the current bill. At its first use, `write` appends it to the field.
@@ -88,7 +91,7 @@ impl Table {
         if entry.bill != self.bill {
             (entry.bill, entry.number) = (self.bill, self.count);
             self.count += 1;
-            write(&self.values[entry.value.clone()], &mut self.bytes);
+            write(&self.values[entry.value()], &mut self.bytes);
         }
         entry.number
     }

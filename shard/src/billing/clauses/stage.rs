@@ -1,6 +1,6 @@
 //! The stages that a contract adds to: which clauses apply in which order, and what private rates and percentages make
 //! of lines. Other mechanisms live in the files beside this one; a clause's own arithmetic in `contract`; the first
-//! stage in `usage_stage.rs`, the last in `fold.rs`.
+//! stage in `usage_stage.rs`, the last in `bill_builder.rs`.
 
 use std::collections::BTreeMap;
 

@@ -133,6 +133,9 @@ impl<'a> Terms<'a> {
 
     /// A balance's amount, with what later cycles drew of a top-up: that takes nothing from what this cycle had left.
     fn topped_up(&self, balance: &BalanceKey, amount: Money) -> Money {
+        if self.drawn_later.is_empty() {
+            return amount;
+        }
         let top_up = self.used_later(&balance.later_amount()).0.saturating_sub(amount.0);
         Money(amount.0 + top_up.min(self.used_later(balance).0).max(0))
     }

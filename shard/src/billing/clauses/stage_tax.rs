@@ -37,7 +37,7 @@ impl Terms<'_> {
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let add = |line: Line| {
-                    let names = || self.charge_names.of(service, &clause.id);
+                    let names = || self.memory.charge_name(service, &clause.id);
                     let item = draft.charged_item((payer, service, &clause.id), line.stage, names);
                     added = std::mem::replace(&mut added, Ok(())).and(draft.add(item, line));
                 };

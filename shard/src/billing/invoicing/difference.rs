@@ -24,11 +24,11 @@ use crate::usage::series::SeriesKey;
 /// What makes lines of several bills the same charge.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Charge<'a> {
-    stage: Stage,
     /// The item's position among those of all the bills.
     item: Option<usize>,
-    source: ChargeSource<'a>,
+    stage: Stage,
     rate: Option<Rate>,
+    source: ChargeSource<'a>,
     /// Of a private rate or a waiver: the slice that it changes.
     slice: Option<&'a Tier>,
 }
@@ -50,39 +50,74 @@ struct ChargeSum<'a> {
     numbers: Numbers,
 }
 
-/// The items and charges of a bill less those of earlier bills, in order of first use. The maps are only looked up.
-#[derive(Default)]
+/// Searching this many keys is faster than hashing one.
+const SEARCHED_MAX: usize = 40;
+
+/// Numbers keys in order of first use.
+struct Positions<K> {
+    first: Vec<K>,
+    /// Only looked up.
+    others: HashMap<K, usize, FixedState>,
+}
+
+impl<K: Eq + std::hash::Hash> Positions<K> {
+    fn with_room(keys: usize) -> Positions<K> {
+        let others = HashMap::with_capacity_and_hasher(keys.saturating_sub(SEARCHED_MAX), FixedState::default());
+        Positions { first: Vec::with_capacity(keys.min(SEARCHED_MAX)), others }
+    }
+
+    /// Bills of one cycle are much alike, so the caller has a good `guess`.
+    fn of(&mut self, key: K, guess: usize) -> usize {
+        if self.first.get(guess) == Some(&key) {
+            return guess;
+        }
+        let next = self.first.len() + self.others.len();
+        match self.first.iter().position(|own| *own == key) {
+            Some(at) => return at,
+            None if next < SEARCHED_MAX => self.first.push(key),
+            None => return *self.others.entry(key).or_insert(next),
+        }
+        next
+    }
+}
+
+/// The items and charges of a bill less those of earlier bills, in order of first use.
 struct Sums<'a> {
-    items: Vec<Item>,
-    item_positions: HashMap<(&'a SeriesKey, &'a SkuId), usize, FixedState>,
+    /// Each with the first bill's item that has it.
+    items: Vec<(&'a Item, CounterValue, Quantity)>,
+    item_positions: Positions<(&'a SkuId, &'a SeriesKey)>,
     charges: Vec<ChargeSum<'a>>,
-    charge_positions: HashMap<Charge<'a>, usize, FixedState>,
+    charge_positions: Positions<Charge<'a>>,
 }
 
 impl<'a> Sums<'a> {
+    fn with_room_for(body: &BillBody) -> Sums<'a> {
+        let (items, lines) = (body.items.len(), body.lines.len());
+        Sums {
+            items: Vec::with_capacity(items),
+            item_positions: Positions::with_room(items),
+            charges: Vec::with_capacity(lines),
+            charge_positions: Positions::with_room(lines),
+        }
+    }
+
     /// Adds or subtracts a bill. `None` on overflow.
     fn apply(&mut self, body: &'a BillBody, add: bool) -> Option<()> {
         let mut items = Vec::with_capacity(body.items.len());
-        let more = body.items.len().saturating_sub(self.items.len());
-        self.item_positions.reserve(more);
-        self.items.reserve(more);
         for item in &body.items {
-            let at = *self.item_positions.entry((&item.series, &item.sku)).or_insert(self.items.len());
+            let at = self.item_positions.of((&item.sku, &item.series), items.len());
             if at == self.items.len() {
-                let counted = CounterValue { value: 0, records: 0, ..item.counted };
-                self.items.push(Item { counted, quantity: Quantity::ZERO, ..item.clone() });
+                self.items.push((item, CounterValue { value: 0, records: 0, ..item.counted }, Quantity::ZERO));
             }
-            apply_item(&mut self.items[at], item, add)?;
+            let (_, counted, quantity) = &mut self.items[at];
+            apply_item((counted, quantity), item, add)?;
             items.push(at);
         }
 
         let mut charges = Vec::with_capacity(body.lines.len());
-        let more = body.lines.len().saturating_sub(self.charges.len());
-        self.charge_positions.reserve(more);
-        self.charges.reserve(more);
         for line in &body.lines {
             let item = line.item.map(|item| items[item as usize]);
-            let at = *self.charge_positions.entry(charge(body, line, item)).or_insert(self.charges.len());
+            let at = self.charge_positions.of(charge(body, line, item), charges.len());
             if at == self.charges.len() {
                 self.charges.push(ChargeSum { line, item, slice: None, numbers: Numbers::default() });
             }
@@ -108,7 +143,7 @@ impl<'a> Sums<'a> {
 
         let mut used: Vec<usize> = order.iter().filter_map(|at| self.charges[*at].item).collect();
         used.sort_by_key(|at| {
-            let Item { series, sku, .. } = &self.items[*at];
+            let Item { series, sku, .. } = self.items[*at].0;
             (&series.account, sku, &series.dimensions)
         });
         used.dedup();
@@ -126,7 +161,11 @@ impl<'a> Sums<'a> {
             let (stage, quantity, rate, amount) = (line.stage, numbers.quantity, line.rate, numbers.amount);
             Line { id, stage, item, source, quantity, rate, amount, pool: None, slice }
         };
-        (used.iter().map(|at| self.items[*at].clone()).collect(), order.iter().zip(1..).map(line).collect())
+        let item = |at: &usize| {
+            let (item, counted, quantity) = self.items[*at];
+            Item { counted, quantity, ..item.clone() }
+        };
+        (used.iter().map(item).collect(), order.iter().zip(1..).map(line).collect())
     }
 }
 
@@ -169,10 +208,12 @@ pub(crate) fn further_with_hashes(
     }
 
     // Usage that was billed and then taken back altogether leaves no bill, but what was booked has to be taken back.
-    let mut now: BTreeMap<AccountId, BillBody> = bodies.into_iter().map(|body| (body.payer.clone(), body)).collect();
-    for (payer, billed) in &bills {
-        now.entry((*payer).clone()).or_insert_with(|| nothing_left(billed[0], input));
-    }
+    let mut now = bodies;
+    now.sort_by(|one, other| one.payer.cmp(&other.payer));
+    let is_gone = |payer: &AccountId| now.binary_search_by(|body| body.payer.cmp(payer)).is_err();
+    let gone = bills.iter().filter(|(payer, _)| is_gone(payer)).map(|(_, billed)| nothing_left(billed[0], input));
+    now.extend(Vec::from_iter(gone));
+    now.sort_by(|one, other| one.payer.cmp(&other.payer));
 
     let add = |body: BillBody| {
         let Some(billed) = bills.get(&body.payer) else { return Ok(body) };
@@ -189,7 +230,7 @@ pub(crate) fn further_with_hashes(
         }
         Ok(further)
     };
-    now.into_values().map(add).collect()
+    now.into_iter().map(add).collect()
 }
 
 /// Whether a body is issued: a difference that changes nothing is not. A balance for later bills is never lost,
@@ -276,7 +317,7 @@ fn subtract(
     let overflow = || FoldError::Overflow { what: format!("the difference for payer {}", now.payer) };
 
     // Subtract the earlier bills from the new one, charge by charge and item by item.
-    let (mut sums, mut total, mut payable) = (Sums::default(), now.total, now.payable);
+    let (mut sums, mut total, mut payable) = (Sums::with_room_for(now), now.total, now.payable);
     sums.apply(now, true).ok_or_else(overflow)?;
     for body in earlier {
         sums.apply(body, false).ok_or_else(overflow)?;
@@ -370,17 +411,17 @@ fn apply(sum: &mut Numbers, line: &Line, add: bool) -> Option<()> {
     Some(())
 }
 
-fn apply_item(sum: &mut Item, item: &Item, add: bool) -> Option<()> {
-    let (counted, own) = (&mut sum.counted, &item.counted);
+fn apply_item((counted, quantity): (&mut CounterValue, &mut Quantity), item: &Item, add: bool) -> Option<()> {
+    let own = &item.counted;
     if add {
         counted.value = counted.value.checked_add(own.value)?;
         counted.records = counted.records.checked_add(own.records)?;
-        sum.quantity = sum.quantity.checked_add(item.quantity)?;
+        *quantity = quantity.checked_add(item.quantity)?;
     } else {
         counted.value = counted.value.checked_sub(own.value)?;
         // Records are never taken back; a series that another SKU prices now brings none.
         counted.records = counted.records.saturating_sub(own.records);
-        sum.quantity = sum.quantity.checked_sub(item.quantity)?;
+        *quantity = quantity.checked_sub(item.quantity)?;
     }
     Some(())
 }

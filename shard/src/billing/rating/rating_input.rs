@@ -1,6 +1,7 @@
 //! Before the first stage: counters sorted and joined to series, and what prices each, or why nothing does. What they
 //! cost is up to `usage_stage.rs`.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -63,8 +64,11 @@ pub(in crate::billing) fn gather<'a>(
     let dated = contract.iter().flat_map(|own| &own.clauses).filter(|own| !own.days.is_empty());
     let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
-    // By value too, so that the order in which two counters of one bucket come cannot matter.
-    counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
+    let has_one_each = counters.is_sorted_by(|one, next| one.series < next.series);
+    if !has_one_each {
+        // By value too, so that the order in which two counters of one bucket come cannot matter.
+        counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
+    }
 
     let mut used: Vec<PricedSeries<'a>> = Vec::with_capacity(counters.len());
     let mut selectors = Vec::new();
@@ -74,7 +78,8 @@ pub(in crate::billing) fn gather<'a>(
     while at < counters.len() {
         // Take the counters of one series. Series of one account share one lookup in the hierarchy.
         let first = counters[at];
-        let end = at + 1 + counters[at + 1..].iter().take_while(|own| own.series.cmp(first.series).is_eq()).count();
+        let is_same = |own: &&Counter<'_>| !has_one_each && own.series.cmp(first.series).is_eq();
+        let end = at + 1 + counters[at + 1..].iter().take_while(is_same).count();
         let account = &first.series.account;
         let (payer, group, periods) = match known {
             Some((last, payer, group, periods)) if is_same_text(last.as_str(), account.as_str()) => {
@@ -331,11 +336,18 @@ impl<'a> RatingInput<'a> {
                 is_negative: false,
             });
         }
+
+        // Stable, and the counted series are in the order of their dimensions already.
         used.sort_by(|a, b| {
             let sku = |used: &PricedSeries<'b>| catalogue.sku(used.sku).id.as_str();
             let by_account = compare_texts(a.series.account.as_str(), b.series.account.as_str());
-            let by_sku = by_account.then_with(|| compare_texts(sku(a), sku(b)));
-            by_sku.then_with(|| a.series.dimensions.cmp(&b.series.dimensions)).then_with(|| a.group.cmp(&b.group))
+            match by_account.then_with(|| if a.sku == b.sku { Ordering::Equal } else { compare_texts(sku(a), sku(b)) })
+            {
+                Ordering::Equal if !idle_series.is_empty() => {
+                    a.series.dimensions.cmp(&b.series.dimensions).then_with(|| a.group.cmp(&b.group))
+                }
+                order => order,
+            }
         });
         if used.iter().any(|used| used.can_be_zero(catalogue)) {
             let indexes = indexes(&used);

@@ -20,6 +20,7 @@ use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::billing::adjustments::returned::{ReturnedCharge, TakenBack};
 use crate::billing::annual::year_ladders::YearLadders;
 use crate::billing::body::bill::{SharedPool, Source, UnpricedReason};
+use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{Counter, FoldError};
 use crate::billing::plans::plan_terms::{PlanTerms, User};
 use crate::contract::balance::BalanceKey;
@@ -157,6 +158,7 @@ pub struct ChargeContext<'a> {
     /// For prices whose pools last one.
     pub year: PoolYear,
     pub ladders: YearLadders<'a>,
+    pub memory: &'a FoldMemory,
 }
 
 /// What a payer's bill adds to the balance of a pool that outlives the cycle.
@@ -191,7 +193,7 @@ pub fn charge<'a>(
         quantities: Vec::new(),
         bought: BTreeMap::new(),
         dropped: BTreeMap::new(),
-        charges: Vec::with_capacity(used.len() + used.len().min(32) + 2),
+        charges: context.memory.charges.take(used.len() + used.len().min(32) + 2),
         pools: Vec::new(),
         draws: Vec::new(),
         taken_back: Vec::new(),
@@ -493,15 +495,29 @@ impl<'a> UsageStage<'a> {
         members: &Members,
     ) -> Result<u32, FoldError> {
         let quantity = Quantity(self.sum_left(members)?);
-        let mut named = Vec::with_capacity(keys.len());
-        let mut values = keys.iter().copied();
+        let spare = self.context.memory.spare_pool();
+        let (mut named, mut slices) = spare.map(|own| (own.keys, own.slices)).unwrap_or_default();
+        slices.clear();
+        named.truncate(keys.len());
+        named.reserve_exact(keys.len() - named.len());
+        let mut values = keys.iter().copied().enumerate();
+        let mut put = |key: &SplitKey| {
+            let (at, value) = values.next().expect("each key of a pool has a value");
+            match named.get_mut(at) {
+                Some(own) => {
+                    own.0 = key.clone();
+                    value.clone_into(&mut own.1);
+                }
+                None => named.push((key.clone(), value.to_owned())),
+            }
+        };
         for key in &split_by.0 {
             if *key == SplitKey::Group {
-                named.push((SplitKey::Payer, values.next().unwrap_or_default().to_owned()));
+                put(&SplitKey::Payer);
             }
-            named.push((key.clone(), values.next().unwrap_or_default().to_owned()));
+            put(key);
         }
-        self.pools.push(SharedPool { id: id.clone(), keys: named, quantity, slices: Vec::new() });
+        self.pools.push(SharedPool { id: id.clone(), keys: named, quantity, slices });
         Ok(self.pools.len() as u32 - 1)
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
+use smallvec::SmallVec;
 
 use super::fold_source::FoldCounter;
 use crate::base::formats;
@@ -176,7 +177,8 @@ fn pack(
 struct ArchivedCounters {
     key: SeriesKey,
     meter: MeterIndex,
-    cells: BTreeMap<Option<u16>, SideCell>,
+    /// Sorted by bucket.
+    cells: SmallVec<[(Option<u16>, SideCell); 1]>,
     observations: BTreeMap<i128, Observation>,
     join: Join,
 }
@@ -192,8 +194,12 @@ fn unpack(series: &wire_state::ArchivedSeries, catalogue: &Catalogue) -> Result<
     let meter = catalogue.meter(index);
     let join = join_of(meter.aggregation, meter.level.records, meter.keeps_records).unwrap_or(Join::Add);
     let observations = joined(series.observations.iter().map(snapshot_rows::observation_from_wire), join);
-    let cells = series.cells.iter().map(snapshot_rows::cell_from_wire).collect::<Result<_, _>>()?;
-    Ok(ArchivedCounters { key, meter: index, cells, observations, join })
+    let mut own = ArchivedCounters { key, meter: index, cells: SmallVec::new(), observations, join };
+    for cell in &series.cells {
+        let (bucket, cell) = snapshot_rows::cell_from_wire(cell)?;
+        *own.cell(bucket) = cell;
+    }
+    Ok(own)
 }
 
 /// The counters of an archive, as a fold takes them under a catalogue; the error says what is wrong with the bytes.
@@ -231,12 +237,20 @@ fn counters_of(all: Vec<ArchivedCounters>) -> Vec<FoldCounter> {
 }
 
 impl ArchivedCounters {
+    fn cell(&mut self, bucket: Option<u16>) -> &mut SideCell {
+        let at = self.cells.partition_point(|(own, _)| *own < bucket);
+        if self.cells.get(at).is_none_or(|(own, _)| *own != bucket) {
+            self.cells.insert(at, (bucket, SideCell::default()));
+        }
+        &mut self.cells[at].1
+    }
+
     fn add_to(self, counters: &mut Vec<FoldCounter>) {
         let ArchivedCounters { key: series, meter, mut cells, observations, join } = self;
         let mut observations: Vec<Entry> = entries_of(observations, join);
         if cells.is_empty() && !observations.is_empty() {
             // Meters that keep something alone have one counter a cycle, of nothing.
-            cells.insert(None, SideCell::default());
+            cells.push((None, SideCell::default()));
         }
         for (bucket, SideCell { value, records }) in cells {
             let observations = std::mem::take(&mut observations);
@@ -259,7 +273,7 @@ fn join_all<'s>(
     parts.sort_by(|one, other| one.key.cmp(&other.key));
     let mut all: Vec<ArchivedCounters> = Vec::with_capacity(parts.len());
     for next in parts {
-        match all.last_mut().filter(|last| last.key == next.key) {
+        match all.last_mut().filter(|last| last.key.cmp(&next.key).is_eq()) {
             Some(last) => join(last, next, catalogue)?,
             None => all.push(next),
         }
@@ -276,8 +290,7 @@ pub(in crate::machine) fn with_late(
     let mut whole = decode(bytes)?;
     let all = join_all(Vec::new(), whole.series.iter().chain(late), catalogue)?;
     let series = all.iter().map(|series| {
-        let cells: Vec<_> = series.cells.iter().map(|(bucket, cell)| (*bucket, *cell)).collect();
-        pack(&series.key, catalogue.meter(series.meter).id.as_str(), &cells, &series.observations)
+        pack(&series.key, catalogue.meter(series.meter).id.as_str(), &series.cells, &series.observations)
     });
     whole.series = series.collect();
     Ok(whole)
@@ -286,7 +299,7 @@ pub(in crate::machine) fn with_late(
 fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
     let is_peak = catalogue.meter(series.meter).aggregation == Aggregation::Maximum;
     for (bucket, own) in late.cells {
-        let cell = series.cells.entry(bucket).or_default();
+        let cell = series.cell(bucket);
         cell.records = cell.records.saturating_add(own.records);
         cell.value = match is_peak {
             true => cell.value.max(own.value),

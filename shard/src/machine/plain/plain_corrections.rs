@@ -92,7 +92,7 @@ impl ClosedRow {
         let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
         let late = data.late_of(data.series_with_late_cells(plain, cycle), cycle);
         let (on_time, counters) = read_without_and_with(&self.series, &late, &catalogue).map_err(unreadable)?;
-        let earlier = writers.rater.bills((&self.plain, &catalogue), &on_time, None, blobs)?;
+        let mut earlier = writers.rater.bills((&self.plain, &catalogue), &on_time, None, blobs)?;
 
         // The difference is only right if it is taken from the bill that was issued.
         if earlier.len() > 1 || earlier.first().map(|body| body_hash(writers.encoder.encode(body))) != self.body {
@@ -109,6 +109,7 @@ impl ClosedRow {
 
         let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles: &row.cycles, drawn_later };
         let bodies = writers.rater.bills((&self.plain, &catalogue), &counters, Some(basis), blobs)?;
+        earlier.iter_mut().for_each(|body| writers.rater.memory.recycle(body));
         let (body, postings) = (bodies.first(), postings(&bodies));
         let changes_later_cycles =
             postings.iter().any(is_climbed) || !row.cycles.dependents(cycle, &postings).is_empty();

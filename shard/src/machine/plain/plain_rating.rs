@@ -14,7 +14,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::body::bill::BillBody;
-use crate::billing::charge_names::ChargeNames;
+use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::FoldInput;
 use crate::billing::invoicing::cycle::{CarryForward, Cycles};
 use crate::billing::invoicing::difference::{after, further_with_hashes, is_issued};
@@ -38,7 +38,7 @@ type TermsKey = (Hash, CycleId, Hash, CycleId, u8);
 #[derive(Default)]
 pub(super) struct Rater {
     shared: TermsCache,
-    charge_names: ChargeNames,
+    pub memory: FoldMemory,
 }
 
 #[derive(Default)]
@@ -109,7 +109,7 @@ impl Rater {
         let (earlier, hash) = earlier.map_or((&[][..], [0; 32]), |(body, hash)| (std::slice::from_ref(body), hash));
         let input = after(input, earlier);
         let bodies = terms
-            .fold(&input, &self.charge_names)
+            .fold(&input, &self.memory)
             .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)));
         let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         bodies.retain(is_issued);

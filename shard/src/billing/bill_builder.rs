@@ -1,0 +1,192 @@
+//! The last stage of a fold: each payer's draft becomes the body of a bill, with its amount payable.
+
+use std::sync::Arc;
+
+use smallvec::{SmallVec, smallvec};
+
+use super::adjustments::paid_terms::exchange_of;
+use super::body::bill::{
+    BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
+};
+use super::draft::{Charge, Draft};
+use super::fold_memory::{FoldMemory, SharedParts, share};
+use super::input::{FoldError, FoldInput};
+use super::rating::usage_stage::PricedSeries;
+use crate::base::money::{Money, Quantity, checked_sum};
+use crate::contract::terms::Contract;
+use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
+use crate::usage::series::SeriesKey;
+
+/// What all bodies of a hierarchy share.
+pub(super) struct BillBuilder<'a> {
+    input: &'a FoldInput<'a>,
+    contract: Option<&'a Contract>,
+    stages: &'a [Stage],
+    used: &'a [PricedSeries<'a>],
+    quantities: &'a [i128],
+    pools: &'a mut [SharedPool],
+    /// The number of each pool on the bill that is being built, if that has it.
+    numbers: SmallVec<[Option<u32>; 8]>,
+    memory: &'a FoldMemory,
+}
+
+impl<'a> BillBuilder<'a> {
+    pub fn new(
+        input: &'a FoldInput<'a>,
+        (contract, stages): (Option<&'a Contract>, &'a [Stage]),
+        (used, quantities, pools): (&'a [PricedSeries<'a>], &'a [i128], &'a mut [SharedPool]),
+        memory: &'a FoldMemory,
+    ) -> BillBuilder<'a> {
+        let numbers = smallvec![None; pools.len()];
+        BillBuilder { input, contract, stages, used, quantities, pools, numbers, memory }
+    }
+
+    /// The draft is used up.
+    pub fn body(
+        &mut self,
+        unpriced: Vec<UnpricedUsage>,
+        draft: &mut Draft<'_>,
+        is_last: bool,
+    ) -> Result<BillBody, FoldError> {
+        let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
+        let (payer, mut lines) = (draft.payer, std::mem::take(&mut draft.lines));
+        let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
+
+        // The exact total becomes the payable by conversion or by rounding.
+        let total = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
+        let by_item = checked_sum(draft.net.iter().copied()).ok_or_else(overflow)?;
+        assert!(total == by_item, "lines and items sum to the same total");
+        let exchange = exchange_of(self.input, payer);
+        let payable = match &exchange {
+            Some(exchange) => exchange.payable(total, catalogue.rounding.mode).ok_or_else(overflow)?,
+            None => round(total, &catalogue.rounding, &mut lines).ok_or_else(overflow)?,
+        };
+        let whole = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
+        let due = if exchange.is_some() { total } else { payable };
+        assert!(whole == due, "all lines sum to the payable, or to what is converted");
+
+        let pools = self.pools_of(&mut lines, is_last);
+        let items = self.items_of(draft);
+        let balances = match draft.balances.is_empty() {
+            true => Vec::new(),
+            false => std::mem::take(&mut draft.balances).into_values().collect(),
+        };
+        Ok(BillBody {
+            root: hierarchy.root.clone(),
+            payer: payer.clone(),
+            pro_forma: None,
+            currency: exchange.as_ref().map_or(catalogue.currency, |exchange| exchange.to),
+            exchange,
+            cycle,
+            until: self.input.interim.then_some(self.input.until),
+            catalogue: CatalogueVersion {
+                name: catalogue.name.clone(),
+                effective: catalogue.effective,
+                hash: catalogue.hash,
+            },
+            contract: self
+                .contract
+                .map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
+            machine: self.input.machine,
+            stages: self.stages.to_vec(),
+            difference: None,
+            refund: None,
+            items,
+            pools,
+            lines,
+            unpriced,
+            balances,
+            total,
+            already_refunded: Money::ZERO,
+            payable,
+        })
+    }
+
+    /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.
+    fn pools_of(&mut self, lines: &mut [Line], is_last: bool) -> Vec<SharedPool> {
+        if self.pools.is_empty() {
+            return Vec::new();
+        }
+        let mut listed = SmallVec::<[usize; 8]>::new();
+        for index in lines.iter_mut().filter_map(|line| line.pool.as_mut()) {
+            let at = *index as usize;
+            *index = *self.numbers[at].get_or_insert_with(|| {
+                listed.push(at);
+                listed.len() as u32 - 1
+            });
+        }
+        let own = |at: &usize| {
+            self.numbers[*at] = None;
+            let pool = &mut self.pools[*at];
+            if !is_last {
+                return pool.clone();
+            }
+            let (keys, slices) = (std::mem::take(&mut pool.keys), std::mem::take(&mut pool.slices));
+            SharedPool { id: pool.id.clone(), keys, quantity: pool.quantity, slices }
+        };
+        listed.iter().map(own).collect()
+    }
+
+    fn items_of(&self, draft: &mut Draft<'_>) -> Vec<Item> {
+        let (mut items, mut spare) = (self.memory.items.take(draft.net.len()), self.memory.shared.take());
+        items.extend(draft.items.iter().map(|index| self.item(*index, spare.pop())));
+        let no_unit = |(_, unit): SharedParts| Some(unit).filter(|unit| unit.is_empty());
+        items.extend(draft.charges.drain(..).map(|charge| charged_item(charge, spare.pop().and_then(no_unit))));
+        self.memory.shared.set(spare);
+        items
+    }
+
+    #[inline]
+    fn item(&self, index: usize, spare: Option<SharedParts>) -> Item {
+        let (used, (dimensions, unit)) = (&self.used[index], spare.unzip());
+        let (meter, sku) = (self.input.catalogue.meter(used.measured.meter), self.input.catalogue.sku(used.sku));
+        let (account, dimensions) = (used.series.account.clone(), share(&used.series.dimensions, dimensions));
+        Item {
+            series: SeriesKey { account, dimensions },
+            meter: Some(meter.id.clone()),
+            sku: sku.id.clone(),
+            unit: share(&sku.unit, unit),
+            counted: CounterValue { value: used.measured.shown, scale: meter.scale, records: used.records },
+            quantity: Quantity(self.quantities[index]),
+        }
+    }
+}
+
+/// What a clause charges, as an item.
+pub(super) fn item_of(charge: Charge) -> Item {
+    charged_item(charge, None)
+}
+
+/// `no_unit` is an empty text, if the caller has one to spare.
+#[inline]
+fn charged_item(charge: Charge, no_unit: Option<Arc<str>>) -> Item {
+    Item {
+        series: charge.series,
+        meter: None,
+        sku: charge.clause.into(),
+        unit: no_unit.unwrap_or_default(),
+        counted: CounterValue::default(),
+        quantity: Quantity::ZERO,
+    }
+}
+
+/// The last stage: from the exact total to the payable, by a line of its own where they differ.
+pub(super) fn round(total: Money, rule: &RoundingRule, lines: &mut Vec<Line>) -> Option<Money> {
+    let payable = rule.round(total)?;
+    let amount = payable.checked_sub(total)?;
+    if !amount.is_zero() {
+        lines.push(Line {
+            id: lines.len() as u32 + 1,
+            stage: Stage::Rounding,
+            item: None,
+            source: Source::Rounding,
+            quantity: None,
+            rate: None,
+            amount,
+            pool: None,
+            slice: None,
+        });
+    }
+    Some(payable)
+}

@@ -4,6 +4,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::base::id::AccountId;
+use crate::base::money::Money;
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::{LineKind, UnpricedReason};
 use crate::billing::case::{Case, data_transfer, family_of_95_tb, graduated, instance_hours, transfer};

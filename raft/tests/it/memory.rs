@@ -493,3 +493,25 @@ async fn peers_of_another_cluster_and_calls_for_another_node_are_refused() {
         assert_eq!(code, expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_group_with_other_replicas_caches_what_it_has_applied() {
+    let wires = Wires::default();
+    let mut first = memory_node(1, &wires, MemoryDisk::new());
+    let groups = [first.open(1, Some(&members(&[1]))).await.expect("opened")];
+    let fill = async || {
+        for _ in 0..30 {
+            propose(&groups, &vec![b'x'; 100_000]).await;
+        }
+    };
+    fill().await;
+    assert!(first.host.cache_bytes() < 700_000, "{} bytes", first.host.cache_bytes());
+
+    // A new replica gets those entries from the disk.
+    let mut second = memory_node(2, &wires, MemoryDisk::new());
+    second.open(1, None).await.expect("opened");
+    groups[0].add_learner(NodeId(2), "n2", SOON).await.expect("learner");
+    fill().await;
+    same_books(&[&first, &second], 60).await;
+    assert!(first.host.cache_bytes() > 3_000_000, "{} bytes", first.host.cache_bytes());
+}

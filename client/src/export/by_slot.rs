@@ -1,5 +1,5 @@
-//! Exports all customers of some slots. The shards send their bills and usage in bulk, so most customers cost no call of their
-//! own.
+//! Exports all customers of some slots. The shards send their bills and usage in bulk, so most customers cost no call
+//! of their own.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -28,7 +28,7 @@ const OPEN_MAX: usize = 128;
 /// Packs of the open files, which take about 100 MB of memory.
 const OPEN_PACKS_MAX: usize = 4_000_000;
 
-/// Files that stay open however many packs they have: the month that is closed, its corrections, and what is being read.
+/// Files that stay open however many packs they have, for a close, its corrections and readers.
 const OPEN_MIN: usize = 8;
 
 /// Contents of closed cycles. Methods may block.

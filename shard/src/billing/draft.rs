@@ -1,7 +1,7 @@
 //! Bills in the making, and what the stages of a contract share: which lines a clause is handed, how an amount is
 //! divided over them. What each mechanism makes of it lives in `stage.rs` and the files beside it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -10,6 +10,8 @@ use super::adjustments::returned::ReturnedCharge;
 use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
 use super::clauses::derived::{DerivedLine, derived};
+pub use super::clauses::subjects::narrowest;
+use super::clauses::subjects::subject_of;
 use super::fold_memory::FoldMemory;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
@@ -582,34 +584,4 @@ impl<'a> Terms<'a> {
         let payer = known.or_else(|| hierarchy.payer_of(&hierarchy.root, self.cycle));
         payer.or(hierarchy.payers().first()).unwrap_or(&hierarchy.root)
     }
-}
-
-#[inline]
-fn subject_of<'d>(catalogue: &'d Catalogue, used: &'d PricedSeries<'_>) -> Subject<'d> {
-    Subject {
-        sku: catalogue.sku(used.sku).id.as_str(),
-        dimensions: &used.series.dimensions,
-        account: used.series.account.as_str(),
-        group: used.group.map_or("", |group| group.as_str()),
-        payer: used.payer.as_str(),
-        at: used.at,
-    }
-}
-
-/// What [`Terms::narrowest`] is: found out once, so that each clause of a group looks at one number a series.
-pub fn narrowest<'a>(
-    contract: &'a Contract,
-    cycle: CycleId,
-    catalogue: &Catalogue,
-    used: &[PricedSeries<'_>],
-) -> BTreeMap<&'a Arc<str>, Vec<Granularity>> {
-    if contract.clauses.iter().all(|clause| clause.exclusive_group.is_none()) {
-        return BTreeMap::new();
-    }
-    let groups: BTreeSet<&Arc<str>> =
-        contract.clauses.iter().filter_map(|clause| clause.exclusive_group.as_ref()).collect();
-    let of_series = |group: &Arc<str>| {
-        used.iter().map(|used| contract.narrowest(group, cycle, &subject_of(catalogue, used))).collect()
-    };
-    groups.into_iter().map(|group| (group, of_series(group))).collect()
 }

@@ -9,7 +9,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
 use super::body::bill::{BillBody, Item, Line, SharedPool};
-use super::rating::usage_stage::ChargePart;
+use super::rating::charge_part::ChargePart;
 use crate::base::id::ClauseId;
 use crate::base::text::{Ends, is_same_text};
 use crate::usage::series::Dimensions;

@@ -572,25 +572,6 @@ impl Catalogue {
         &self.prices
     }
 
-    /// Fills in the tables that follow from the finished meters and prices.
-    pub(super) fn index_for_bills(&mut self) {
-        self.first_meters = vec![None; self.skus.len()];
-        for (meter, index) in self.meters.iter().zip(0..) {
-            meter.skus.iter().for_each(|sku| _ = self.first_meters[sku.0 as usize].get_or_insert(MeterIndex(index)));
-        }
-        let yearly = self.prices.iter().zip(0..).filter(|(price, _)| price.period == PoolPeriod::ContractYear);
-        self.yearly_prices = yearly.map(|(_, index)| PriceIndex(index)).collect();
-    }
-
-    /// The prices whose pools last a contract year.
-    pub fn yearly_prices(&self) -> impl Iterator<Item = &Price> {
-        self.yearly_prices.iter().map(|index| self.price(*index))
-    }
-
-    pub fn has_free_pools(&self) -> bool {
-        !self.pools.is_empty()
-    }
-
     pub fn price(&self, index: PriceIndex) -> &Price {
         &self.prices[index.0 as usize]
     }

@@ -4,6 +4,7 @@
 pub mod active;
 pub mod aggregation;
 pub mod anchor;
+mod bill_index;
 pub mod catalogue;
 pub mod compile;
 mod compile_fee;

@@ -8,10 +8,10 @@ use foldhash::fast::FixedState;
 use smallvec::SmallVec;
 
 use super::bill::{Item, Line, Source, Tier};
-use super::encoder::{put_tier, put_wide, source_to_wire};
 use super::field_numbers::{self as fields, body};
 use super::tables::{Strings, Table, ValueId};
 use super::wire::stage_number;
+use super::wire_values::{put_tier, put_wide, source_to_wire};
 use crate::base::id::ClauseId;
 use crate::base::money::Rate;
 use crate::base::protobuf::{Fields as _, LongFields as _};
@@ -28,7 +28,7 @@ const NO_STRING: ValueId = ValueId::MAX;
 /// Items and sources that can be recognised. One that is not costs its lookups again.
 const RECENT_MAX: usize = 512;
 
-/// The tables of dimensions and sources. Their values begin with the ids of their strings, which each bill numbers anew.
+/// The tables of dimensions and sources. Their values hold the ids of strings, which each bill numbers anew.
 #[derive(Default)]
 pub(super) struct Layout {
     pub dimensions: Table,

@@ -12,3 +12,4 @@ pub mod overview;
 mod tables;
 pub mod view;
 pub(super) mod wire;
+pub(super) mod wire_values;

@@ -12,3 +12,4 @@ pub mod stage_waiver;
 
 #[cfg(test)]
 mod clause_test;
+pub(super) mod subjects;

@@ -20,6 +20,9 @@ use crate::usage::observation::{RECORDS_MAX, UNIQUE_MAX};
 /// What series counted as (hour of the cycle, value), in order of time, by their places.
 type CountedLots = BTreeMap<usize, Vec<(u32, i128)>>;
 
+/// Series are converted together if they have the same rule, scale, aggregation and bucket.
+type Conversion = (Convert, u32, Aggregation, Option<Bucket>);
+
 impl UsageStage<'_> {
     /// Each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
     /// `None` where the price's pools do not begin anew within the cycle.
@@ -140,7 +143,7 @@ impl UsageStage<'_> {
 
         // Plain sums only change scale. Other members are grouped with those that they can be added to.
         let mut units = parts_of(members, |_| 0);
-        let mut others: Vec<((Convert, u32, Aggregation, Option<Bucket>), usize)> = Vec::new();
+        let mut others: Vec<(Conversion, usize)> = Vec::new();
         for (position, index) in members.iter().enumerate() {
             let used = &self.used[*index];
             let (meter, convert) = (self.catalogue.meter(used.measured.meter), self.catalogue.sku(used.sku).convert);

@@ -3,6 +3,7 @@
 mod allowances;
 mod apply_tiers;
 pub mod attribute;
+pub(super) mod charge_part;
 mod convert;
 pub mod measure;
 mod part;

@@ -11,6 +11,7 @@ use hashbrown::HashTable;
 use smallvec::SmallVec;
 
 use super::attribute::{Parts, prorata, prorata_parts, take_in_sequence};
+pub use super::charge_part::ChargePart;
 use super::measure::{Measure, MeasuredSeries, Window, within};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
@@ -100,20 +101,6 @@ pub struct TierSelector<'a> {
     pub payer: &'a AccountId,
     pub group: Option<&'a GroupName>,
     pub measured: MeasuredSeries,
-}
-
-/// A part of a series' charge: what becomes a usage line.
-#[derive(Clone, Debug)]
-pub struct ChargePart {
-    /// Index of the series.
-    pub item: usize,
-    pub source: Source,
-    /// `None` where it is an amount and nothing else.
-    pub quantity: Option<i128>,
-    pub rate: Option<Rate>,
-    pub amount: i128,
-    /// Index of the shared pool.
-    pub pool: Option<u32>,
 }
 
 /// What the first stage makes.

@@ -129,11 +129,11 @@ impl<'a> BillBuilder<'a> {
     }
 
     fn items_of(&self, draft: &mut Draft<'_>) -> Vec<Item> {
-        let (mut items, mut spare) = (self.memory.items.take(draft.net.len()), self.memory.shared.take());
+        let (mut items, mut spare) = (self.memory.items.take(draft.net.len()), self.memory.shared.take(0));
         items.extend(draft.items.iter().map(|index| self.item(*index, spare.pop())));
         let no_unit = |(_, unit): SharedParts| Some(unit).filter(|unit| unit.is_empty());
         items.extend(draft.charges.drain(..).map(|charge| charged_item(charge, spare.pop().and_then(no_unit))));
-        self.memory.shared.set(spare);
+        self.memory.shared.keep(spare);
         items
     }
 

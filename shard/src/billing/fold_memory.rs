@@ -1,9 +1,8 @@
 //! The memory that one fold leaves to the next. A bulk close makes millions of small bills, and allocating their parts
 //! anew takes each of them through memory that is not in the processor's cache. No bill depends on what is kept here.
 
-use std::cell::{Cell, RefCell};
 use std::hash::BuildHasher as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
@@ -23,42 +22,54 @@ const KEPT_MAX: usize = 512;
 /// The parts of an item that it shares with its series and its SKU.
 pub(super) type SharedParts = (Arc<Dimensions>, Arc<str>);
 
-/// Starts empty. It serves one fold at a time.
+/// Starts empty. It serves one fold at a time; its locks only keep the public types that refer to it `Sync`.
 #[derive(Default)]
 pub struct FoldMemory {
     /// Of the items that clauses charge, such as a tax on one service. Only looked up.
-    charge_names: RefCell<HashTable<Arc<Dimensions>>>,
+    charge_names: Mutex<HashTable<Arc<Dimensions>>>,
     pub(super) charges: Spare<ChargePart>,
     pub(super) lines: Spare<Line>,
     pub(super) items: Spare<Item>,
     /// Of the items of the bill before. Counting a reference is slow where other threads count the same one.
-    pub(super) shared: Cell<Vec<SharedParts>>,
+    pub(super) shared: Spare<SharedParts>,
     /// With room for their keys and slices.
-    pools: RefCell<Vec<SharedPool>>,
+    pools: Mutex<Vec<SharedPool>>,
 }
 
-/// An empty list that has room.
-pub(super) struct Spare<T>(Cell<Vec<T>>);
+/// A list that is kept between folds.
+pub(super) struct Spare<T>(Mutex<Vec<T>>);
 
 impl<T> Default for Spare<T> {
     fn default() -> Self {
-        Spare(Cell::default())
+        Spare(Mutex::default())
     }
 }
 
 impl<T> Spare<T> {
+    /// The list as it was left, with room for so many more.
     pub fn take(&self, room: usize) -> Vec<T> {
-        let mut list = self.0.take();
+        let mut list = std::mem::take(&mut *lock(&self.0));
         list.reserve_exact(room);
         list
     }
 
+    /// Keeps the room of a list.
     pub fn put(&self, mut list: Vec<T>) {
         if list.capacity() <= KEPT_MAX {
             list.clear();
-            self.0.set(list);
+            self.keep(list);
         }
     }
+
+    /// Keeps a list with its values.
+    pub fn keep(&self, list: Vec<T>) {
+        *lock(&self.0) = list;
+    }
+}
+
+/// A fold that panics leaves nothing here that another could not use.
+fn lock<T>(kept: &Mutex<T>) -> MutexGuard<'_, T> {
+    kept.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl FoldMemory {
@@ -67,14 +78,14 @@ impl FoldMemory {
         if body.lines.len().max(body.items.len()) > KEPT_MAX {
             return;
         }
-        let mut shared = self.shared.take();
+        let mut shared = self.shared.take(0);
         shared.clear();
         shared.extend(body.items.drain(..).rev().map(|item| (item.series.dimensions, item.unit)));
-        self.shared.set(shared);
+        self.shared.keep(shared);
         self.items.put(std::mem::take(&mut body.items));
         self.lines.put(std::mem::take(&mut body.lines));
 
-        let mut pools = self.pools.borrow_mut();
+        let mut pools = lock(&self.pools);
         if pools.len() < KEPT_MAX {
             pools.append(&mut body.pools);
         }
@@ -82,12 +93,12 @@ impl FoldMemory {
 
     /// A pool of an earlier bill, to be overwritten.
     pub(super) fn spare_pool(&self) -> Option<SharedPool> {
-        self.pools.borrow_mut().pop()
+        lock(&self.pools).pop()
     }
 
     /// The dimensions of a clause's charge: the service, with the clause as usage type.
     pub(super) fn charge_name(&self, service: &str, clause: &ClauseId) -> Arc<Dimensions> {
-        let (mut known, clause) = (self.charge_names.borrow_mut(), clause.as_str());
+        let (mut known, clause) = (lock(&self.charge_names), clause.as_str());
         let hash = |service: &str, clause: &str| {
             let [service, clause] = [service, clause].map(|text| Ends::of(text.as_bytes()).words);
             FixedState::default().hash_one((service.0 ^ clause.1.rotate_left(32), service.1 ^ clause.0))

@@ -238,7 +238,7 @@ impl PackStore {
         let packs = slots.iter().flat_map(|(slot, all)| all.chunks(PACK_CONTENTS_MAX).map(|some| (*slot, some)));
         let mut packs = packs.peekable();
         while packs.peek().is_some() {
-            // What a write left that failed is written over.
+            // The remains of a failed write are overwritten.
             let mut file = BufWriter::with_capacity(WRITE_BYTES, &self.file);
             file.seek(SeekFrom::Start(end.written))?;
             let (mut at, mut written) = (end.written, Vec::new());

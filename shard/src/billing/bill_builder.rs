@@ -18,7 +18,7 @@ use crate::pricing::order::Stage;
 use crate::pricing::rounding::RoundingRule;
 use crate::usage::series::SeriesKey;
 
-/// What all bodies of a hierarchy share.
+/// The inputs that all bills of a hierarchy share.
 pub(super) struct BillBuilder<'a> {
     input: &'a FoldInput<'a>,
     contract: Option<&'a Contract>,
@@ -153,7 +153,7 @@ impl<'a> BillBuilder<'a> {
     }
 }
 
-/// What a clause charges, as an item.
+/// The item for a charge that a clause makes.
 pub(super) fn item_of(charge: Charge) -> Item {
     charged_item(charge, None)
 }

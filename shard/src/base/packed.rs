@@ -27,17 +27,26 @@ impl Pack for Vec<u8> {
     #[inline(always)]
     fn signed(&mut self, value: i128) {
         // The lowest bit says whether an upper part follows.
-        let zigzag = zigzag::encode(value);
-        match zigzag >> 63 {
-            0 => long_number(self, (zigzag as u64) << 1),
-            upper => longest_numbers(self, &[(zigzag as u64) << 1 | 1, upper as u64, (upper >> 64) as u64]),
+        if value as u128 >> 54 == 0 {
+            return long_number(self, (value as u64) << 2);
         }
+        other_signed(self, value);
     }
 
     #[inline]
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         self.extend_from_slice(bytes);
+    }
+}
+
+/// A value below zero, or of more than eight bytes.
+#[inline(never)]
+fn other_signed(out: &mut Vec<u8>, value: i128) {
+    let zigzag = zigzag::encode(value);
+    match zigzag >> 63 {
+        0 => long_number(out, (zigzag as u64) << 1),
+        upper => longest_numbers(out, &[(zigzag as u64) << 1 | 1, upper as u64, (upper >> 64) as u64]),
     }
 }
 

@@ -118,6 +118,14 @@ fn the_encoder_writes_every_field_as_the_messages_do() {
     let bytes = encoder.encode(&body).to_vec();
     assert_eq!(wire::Body::decode(&bytes[..]).unwrap().encode_to_vec(), bytes);
     assert_eq!(decode(&bytes).unwrap(), body);
+
+    // From the third time on the layout is a kept one. Some customers are named like a service or a SKU.
+    for (round, root) in (0..).zip(["acme", "other", "s3", "storage", "acme"].repeat(4)) {
+        (body.root, body.lines[1].amount) = (of(root), Money(round << 50));
+        body.pools[0].keys[0].1 = root.to_owned();
+        assert_eq!(encoder.encode(&body), encode(&body), "{root} in round {round}");
+        assert_eq!(decode(encoder.encode(&body)).unwrap(), body);
+    }
     let small = small_body().encode_to_vec();
     assert_eq!(encoder.encode(&decode(&small).unwrap()), small, "nothing is left of the bill before");
 }

@@ -4,14 +4,15 @@ use prost::encoding::{message, sint64};
 
 use super::bill::{BalanceChange, BillBody, FIRST_MACHINE, SharedPool, Source, UnpricedReason, UnpricedUsage};
 use super::field_numbers::{self as fields, body};
-use super::layout::Layout;
-use super::tables::{Strings, Table};
-use super::wire::{self, ATTRIBUTE_KEY, BODY_FORMAT, Figures, stage_number, wide};
+use super::layout::Layouts;
+use super::recognizer::Recognizer;
+use super::shape::Shape;
+use super::tables::{Strings, Table, Tables};
+use super::wire::{self, BODY_FORMAT, Figures, stage_number, wide};
 use super::wire_values::{put_tier, put_wide, tier};
-use crate::base::packed::Pack as _;
+use crate::base::packed::Unpacker;
 use crate::base::protobuf::{Fields as _, LongFields as _};
 use crate::base::time::CycleId;
-use crate::pricing::pool::SplitKey;
 
 /// Room for a slice of a pool: a tier and three numbers of 128 bits.
 const SLICE_ROOM: usize = 144;
@@ -23,52 +24,48 @@ const REMEMBERED_MAX: usize = 16_384;
 #[derive(Default)]
 pub struct Encoder {
     strings: Table,
-    layout: Layout,
-    items: Vec<u8>,
-    pools: Vec<u8>,
-    lines: Vec<u8>,
+    dimensions: Table,
+    sources: Table,
+    known: Recognizer,
+    shape: Shape,
+    layouts: Layouts,
     /// The fields between the lines and the customer's name.
     rest: Vec<u8>,
     figures: Figures,
-    /// Of the current pool.
-    keys: Vec<u8>,
     pub(super) bytes: Vec<u8>,
 }
 
 impl Encoder {
     /// The canonical bytes of a body.
     pub fn encode(&mut self, bill: &BillBody) -> &[u8] {
-        let tables = [&self.strings, &self.layout.dimensions, &self.layout.sources];
-        if tables.into_iter().map(Table::remembered).sum::<usize>() > REMEMBERED_MAX {
-            *self = Encoder::default();
+        match [&self.strings, &self.dimensions, &self.sources].into_iter().map(Table::remembered).sum() {
+            0 => (),
+            1..=REMEMBERED_MAX => self.known.expect_more_bills(),
+            _ => *self = Encoder::default(),
         }
-        let Encoder { strings, layout, items, pools, lines, rest, figures, keys, bytes } = self;
-        [&mut *items, pools, lines, rest, &mut figures.items, &mut figures.lines].into_iter().for_each(Vec::clear);
-        layout.begin_bill();
-        let mut writer = BodyWriter { strings: Strings::begin_bill(bill.root.as_str(), strings), layout, keys };
+        let Encoder { strings, dimensions, sources, known, shape, layouts, rest, figures, bytes } = self;
+        [&mut *rest, &mut figures.items, &mut figures.lines, bytes].into_iter().for_each(Vec::clear);
+        dimensions.begin_bill(0);
+        sources.begin_bill(0);
+        let mut tables = Tables { strings: Strings::begin_bill(bill.root.as_str(), strings), dimensions, sources };
 
-        // The order of these steps numbers the strings, so it is a part of the canonical bytes.
-        let names = [bill.payer.as_str(), bill.currency.as_str(), bill.catalogue.name.as_str()];
-        let [payer, currency, catalogue] = names.map(|name| writer.strings.of(name));
+        shape.read(bill, known, &mut tables);
+        let layout = layouts.of(shape, &mut tables);
+        RareFields { tables, known }.write(bill, rest);
         for item in &bill.items {
             figures.item((item.counted.value, item.counted.records), item.quantity);
-            writer.layout.item(item, &mut writer.strings, items);
         }
-        bill.pools.iter().for_each(|pool| writer.pool(pool, pools));
         for line in &bill.lines {
             let base = if let Source::Clause { base, .. } = &line.source { Some(*base) } else { None };
             figures.line(base, line.quantity, line.amount);
-            writer.layout.line(line, &mut writer.strings, lines);
         }
-        writer.rest(bill, rest);
 
-        // The tables are complete only now.
-        let tables = [&layout.dimensions.bytes, &*items, pools, &layout.sources.bytes, lines, rest];
-        let large = [&strings.bytes, &figures.items, &figures.lines];
-        bytes.clear();
-        bytes.reserve(tables.iter().chain(&large).map(|part| part.len()).sum::<usize>() + 384);
+        // The rare fields may have added to the tables.
+        let [payer, currency, catalogue] = layout.names;
+        let large = [&layout.strings.bytes, &layout.items, &layout.lines, &figures.items, &figures.lines];
+        bytes.reserve(large.iter().map(|part| part.len()).sum::<usize>() + 1_024);
         bytes.scalar(body::FORMAT, BODY_FORMAT);
-        bytes.extend_from_slice(&strings.bytes);
+        append(bytes, [&layout.strings.bytes, &strings.section.bytes]);
         bytes.scalar(body::PAYER, payer);
         bytes.scalar(body::CURRENCY, currency);
         bytes.scalar(body::CYCLE, bill.cycle.ordinal());
@@ -77,83 +74,69 @@ impl Encoder {
             let earlier = difference.earlier.iter().map(|hash| hash.to_vec()).collect();
             message::encode(body::DIFFERENCE, &wire::Difference { interim: difference.interim, earlier }, bytes);
         }
-        tables.into_iter().for_each(|part| bytes.extend_from_slice(part));
+        append(bytes, [&layout.dimensions.bytes, &dimensions.section.bytes, &layout.items]);
+        let mut names = Unpacker(&layout.pools);
+        bill.pools.iter().for_each(|pool| put_pool(bytes, pool, names.bytes().expect("a layout names every pool")));
+        append(bytes, [&layout.sources.bytes, &layout.lines, rest]);
         put_own_fields(bytes, bill, figures);
         bytes
     }
 }
 
-/// Writes the pools of one body, and the fields that few bills have.
-struct BodyWriter<'a> {
-    strings: Strings<'a>,
-    layout: &'a mut Layout,
-    keys: &'a mut Vec<u8>,
+#[inline(always)]
+fn append<const N: usize>(out: &mut Vec<u8>, parts: [&[u8]; N]) {
+    parts.into_iter().filter(|part| !part.is_empty()).for_each(|part| out.extend_from_slice(part));
 }
 
-impl BodyWriter<'_> {
-    fn pool(&mut self, pool: &SharedPool, out: &mut Vec<u8>) {
-        use fields::{pool as of_pool, slice as of_slice};
-        self.keys.clear();
-        for (key, value) in &pool.keys {
-            let numbers = [self.key(key), self.strings.of(value)];
-            numbers.into_iter().for_each(|number| self.keys.number(number));
-        }
-        out.message(body::POOLS, |out| {
-            out.scalar(of_pool::ID, self.strings.of(pool.id.as_str()));
-            if !pool.keys.is_empty() {
-                out.delimited(of_pool::KEYS, self.keys);
-            }
-            put_wide(out, of_pool::QUANTITY, wide(pool.quantity.0));
-            for slice in &pool.slices {
-                out.bounded::<SLICE_ROOM>(|out| {
-                    out.message(of_pool::SLICES, |out| {
-                        put_tier(out, of_slice::TIER, &tier(&slice.tier));
-                        put_wide(out, of_slice::QUANTITY, wide(slice.quantity.0));
-                        put_wide(out, of_slice::RATE, wide(slice.rate.0));
-                        put_wide(out, of_slice::AMOUNT, wide(slice.amount.0));
-                    });
+/// `names` are the encoded id and keys of the pool.
+fn put_pool(out: &mut Vec<u8>, pool: &SharedPool, names: &[u8]) {
+    use fields::{pool as of_pool, slice as of_slice};
+    out.message(body::POOLS, |out| {
+        out.extend_from_slice(names);
+        put_wide(out, of_pool::QUANTITY, wide(pool.quantity.0));
+        for slice in &pool.slices {
+            out.bounded::<SLICE_ROOM>(|out| {
+                out.message(of_pool::SLICES, |out| {
+                    put_tier(out, of_slice::TIER, &tier(&slice.tier));
+                    put_wide(out, of_slice::QUANTITY, wide(slice.quantity.0));
+                    put_wide(out, of_slice::RATE, wide(slice.rate.0));
+                    put_wide(out, of_slice::AMOUNT, wide(slice.amount.0));
                 });
-            }
-        });
-    }
-
-    /// A pool key by its word; an attribute's by its name, marked by a number beyond all words.
-    fn key(&mut self, key: &SplitKey) -> u32 {
-        match key {
-            SplitKey::Attribute(name) => ATTRIBUTE_KEY + self.strings.of(name),
-            SplitKey::Customer => 0,
-            SplitKey::Payer => 1,
-            SplitKey::Group => 2,
-            SplitKey::Account => 3,
-            SplitKey::Region => 4,
-            SplitKey::Service => 5,
-            SplitKey::Sku => 6,
+            });
         }
-    }
+    });
+}
 
-    /// The fields from `unpriced` to `already_refunded`, which few bills have.
-    fn rest(&mut self, bill: &BillBody, out: &mut Vec<u8>) {
+/// Writes the fields that few bills have.
+struct RareFields<'a> {
+    tables: Tables<'a>,
+    known: &'a mut Recognizer,
+}
+
+impl RareFields<'_> {
+    /// The fields from `unpriced` to `already_refunded`.
+    fn write(&mut self, bill: &BillBody, out: &mut Vec<u8>) {
         bill.unpriced.iter().for_each(|own| message::encode(body::UNPRICED, &self.unpriced(own), out));
         bill.balances.iter().for_each(|own| message::encode(body::BALANCES, &self.balance(own), out));
         if let Some(exchange) = &bill.exchange {
             let exchange = wire::Exchange {
-                clause: self.strings.of(exchange.clause.as_str()),
-                from: self.strings.of(exchange.from.as_str()),
+                clause: self.tables.strings.of(exchange.clause.as_str()),
+                from: self.tables.strings.of(exchange.from.as_str()),
                 rate: wide(exchange.rate.0),
                 since: exchange.since.0,
                 decimals: exchange.decimals,
             };
             message::encode(body::EXCHANGE, &exchange, out);
         }
-        out.optional(body::PRO_FORMA, bill.pro_forma.as_ref().map(|group| self.strings.of(group.as_str())));
+        out.optional(body::PRO_FORMA, bill.pro_forma.as_ref().map(|group| self.tables.strings.of(group.as_str())));
         if let Some(refund) = &bill.refund {
             let refund = wire::Refund {
                 number: refund.number,
                 body: refund.body.to_vec(),
                 asked: wide(refund.asked.0),
                 left: wide(refund.left.0),
-                reason: self.strings.of(&refund.reason),
-                reference: self.strings.of(&refund.reference),
+                reason: self.tables.strings.of(&refund.reason),
+                reference: self.tables.strings.of(&refund.reference),
             };
             message::encode(body::REFUND, &refund, out);
         }
@@ -165,16 +148,17 @@ impl BodyWriter<'_> {
     }
 
     fn balance(&mut self, balance: &BalanceChange) -> wire::Balance {
-        let name = self.strings.push(&balance.key.to_string());
+        let name = self.tables.strings.push(&balance.key.to_string());
         wire::Balance { name, before: wide(balance.before.0), change: wide(balance.change.0) }
     }
 
     fn unpriced(&mut self, unpriced: &UnpricedUsage) -> wire::UnpricedUsage {
         let counted = &unpriced.counted;
+        let dimensions = self.known.dimensions(&unpriced.series.dimensions, &mut self.tables);
         wire::UnpricedUsage {
-            account: self.strings.of(unpriced.series.account.as_str()),
-            dimensions: self.layout.dimensions(&unpriced.series.dimensions, &mut self.strings),
-            meter: self.strings.of(unpriced.meter.as_str()),
+            account: self.tables.strings.of(unpriced.series.account.as_str()),
+            dimensions: self.tables.number_dimensions(dimensions),
+            meter: self.tables.strings.of(unpriced.meter.as_str()),
             counted: wire::CounterValue { value: wide(counted.value), scale: counted.scale, records: counted.records },
             reason: match unpriced.reason {
                 UnpricedReason::NoSku => 1,

@@ -9,6 +9,8 @@ pub mod explain;
 pub(super) mod field_numbers;
 mod layout;
 pub mod overview;
+mod recognizer;
+mod shape;
 mod tables;
 pub mod view;
 pub(super) mod wire;

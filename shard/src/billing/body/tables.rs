@@ -15,11 +15,44 @@ use crate::base::text::{Ends, is_same_text};
 /// The position of a value among those that a table remembers.
 pub(super) type ValueId = u32;
 
+/// In place of the id of a string that is missing.
+pub(super) const NO_STRING: ValueId = ValueId::MAX;
+
+/// In place of the id of the customer's name, which is not remembered since no other bill has it.
+const ROOT: ValueId = ValueId::MAX - 1;
+
+/// The tables of the current bill. The values of dimensions and sources hold the ids of strings.
+pub(super) struct Tables<'a> {
+    pub strings: Strings<'a>,
+    pub dimensions: &'a mut Table,
+    pub sources: &'a mut Table,
+}
+
+/// Values of a table that a bill has numbered one after the other, and their encoded fields.
+#[derive(Clone, Default)]
+pub(super) struct Section {
+    ids: Vec<ValueId>,
+    pub bytes: Vec<u8>,
+}
+
+impl Section {
+    /// Its bytes in memory.
+    pub fn size(&self) -> usize {
+        size_of_val(&self.ids[..]) + self.bytes.len()
+    }
+
+    fn clear(&mut self) {
+        self.ids.clear();
+        self.bytes.clear();
+    }
+}
+
 /// One repeated field.
 #[derive(Default)]
 pub(super) struct Table {
-    /// The encoded field of the current bill, and how many values it has.
-    pub bytes: Vec<u8>,
+    /// The values of the current bill since the last cut.
+    pub section: Section,
+    /// The number of the bill's next value.
     count: u32,
     /// Counts bills, from 1.
     bill: u64,
@@ -53,7 +86,7 @@ fn hash_of(value: &[u8]) -> u64 {
 impl Table {
     /// The first value of the bill gets the number `first`.
     pub fn begin_bill(&mut self, first: u32) {
-        self.bytes.clear();
+        self.section.clear();
         (self.count, self.bill) = (first, self.bill + 1);
     }
 
@@ -91,29 +124,51 @@ impl Table {
         if entry.bill != self.bill {
             (entry.bill, entry.number) = (self.bill, self.count);
             self.count += 1;
-            write(&self.values[entry.value()], &mut self.bytes);
+            self.section.ids.push(id);
+            write(&self.values[entry.value()], &mut self.section.bytes);
         }
         entry.number
+    }
+
+    /// Moves the values so far into `section`. They keep their numbers.
+    pub fn cut(&mut self, section: &mut Section) {
+        std::mem::swap(&mut self.section, section);
+        self.section.clear();
+    }
+
+    /// Numbers the values that were cut from another bill at this point, without writing them again.
+    pub fn resume(&mut self, section: &Section) {
+        for (id, number) in section.ids.iter().zip(self.count..) {
+            let entry = &mut self.entries[*id as usize];
+            (entry.bill, entry.number) = (self.bill, number);
+        }
+        self.count += section.ids.len() as u32;
     }
 }
 
 /// The table of strings. The customer's name is string 0, and is not written into it.
 pub(super) struct Strings<'a> {
     root: &'a str,
+    /// [`ROOT`], unless the same text is remembered as another name.
+    root_id: ValueId,
     table: &'a mut Table,
 }
 
 impl<'a> Strings<'a> {
     pub fn begin_bill(root: &'a str, table: &'a mut Table) -> Strings<'a> {
         table.begin_bill(1);
-        let mut strings = Strings { root, table };
+        let mut strings = Strings { root, root_id: ROOT, table };
         strings.table.find(root.as_bytes()).into_iter().for_each(|id| strings.make_root(id));
         strings
     }
 
     fn make_root(&mut self, id: ValueId) {
         let entry = &mut self.table.entries[id as usize];
-        (entry.bill, entry.number) = (self.table.bill, 0);
+        (entry.bill, entry.number, self.root_id) = (self.table.bill, 0, id);
+    }
+
+    pub fn root_id(&self) -> ValueId {
+        self.root_id
     }
 
     pub fn id_of(&mut self, text: &str) -> ValueId {
@@ -124,26 +179,36 @@ impl<'a> Strings<'a> {
         id
     }
 
-    /// The number of a text. The customer's name is not remembered for it, since no other bill has that.
-    #[inline]
+    /// The same for a text that is often the customer's name.
+    #[inline(always)]
+    pub fn id_unless_root(&mut self, text: &str) -> ValueId {
+        if is_same_text(text, self.root) { ROOT } else { self.table.id_of(text.as_bytes()) }
+    }
+
+    /// The number of a text.
     pub fn of(&mut self, text: &str) -> u32 {
-        if is_same_text(text, self.root) {
-            return 0;
-        }
-        let id = self.table.id_of(text.as_bytes());
+        let id = self.id_unless_root(text);
         self.number_of(id)
     }
 
     #[inline(always)]
     pub fn number_of(&mut self, id: ValueId) -> u32 {
-        self.table.number_of(id, put_string)
+        if id == ROOT { 0 } else { self.table.number_of(id, put_string) }
     }
 
-    /// Adds a string that is never looked up.
+    /// Adds a string that is never looked up. It must come after the last cut.
     pub fn push(&mut self, text: &str) -> u32 {
-        put_string(text.as_bytes(), &mut self.table.bytes);
+        put_string(text.as_bytes(), &mut self.table.section.bytes);
         self.table.count += 1;
         self.table.count - 1
+    }
+
+    pub fn cut(&mut self, section: &mut Section) {
+        self.table.cut(section);
+    }
+
+    pub fn resume(&mut self, section: &Section) {
+        self.table.resume(section);
     }
 }
 

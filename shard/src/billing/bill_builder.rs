@@ -28,7 +28,7 @@ pub(super) struct BillBuilder<'a> {
     pools: &'a mut [SharedPool],
     /// The number of each pool on the bill that is being built, if that has it.
     numbers: SmallVec<[Option<u32>; 8]>,
-    memory: &'a FoldMemory,
+    memory: &'a mut FoldMemory,
 }
 
 impl<'a> BillBuilder<'a> {
@@ -36,7 +36,7 @@ impl<'a> BillBuilder<'a> {
         input: &'a FoldInput<'a>,
         (contract, stages): (Option<&'a Contract>, &'a [Stage]),
         (used, quantities, pools): (&'a [PricedSeries<'a>], &'a [i128], &'a mut [SharedPool]),
-        memory: &'a FoldMemory,
+        memory: &'a mut FoldMemory,
     ) -> BillBuilder<'a> {
         let numbers = smallvec![None; pools.len()];
         BillBuilder { input, contract, stages, used, quantities, pools, numbers, memory }
@@ -68,6 +68,8 @@ impl<'a> BillBuilder<'a> {
 
         let pools = self.pools_of(&mut lines, is_last);
         let items = self.items_of(draft);
+        let mut stages = self.memory.stages.take(self.stages.len());
+        stages.extend_from_slice(self.stages);
         let balances = match draft.balances.is_empty() {
             true => Vec::new(),
             false => std::mem::take(&mut draft.balances).into_values().collect(),
@@ -89,7 +91,7 @@ impl<'a> BillBuilder<'a> {
                 .contract
                 .map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
             machine: self.input.machine,
-            stages: self.stages.to_vec(),
+            stages,
             difference: None,
             refund: None,
             items,
@@ -116,6 +118,7 @@ impl<'a> BillBuilder<'a> {
                 listed.len() as u32 - 1
             });
         }
+        let mut pools = self.memory.pools.take(listed.len());
         let own = |at: &usize| {
             self.numbers[*at] = None;
             let pool = &mut self.pools[*at];
@@ -125,15 +128,16 @@ impl<'a> BillBuilder<'a> {
             let (keys, slices) = (std::mem::take(&mut pool.keys), std::mem::take(&mut pool.slices));
             SharedPool { id: pool.id.clone(), keys, quantity: pool.quantity, slices }
         };
-        listed.iter().map(own).collect()
+        pools.extend(listed.iter().map(own));
+        pools
     }
 
-    fn items_of(&self, draft: &mut Draft<'_>) -> Vec<Item> {
-        let (mut items, mut spare) = (self.memory.items.take(draft.net.len()), self.memory.shared.take(0));
+    fn items_of(&mut self, draft: &mut Draft<'_>) -> Vec<Item> {
+        let (mut items, mut spare) = (self.memory.items.take(draft.net.len()), std::mem::take(&mut self.memory.shared));
         items.extend(draft.items.iter().map(|index| self.item(*index, spare.pop())));
         let no_unit = |(_, unit): SharedParts| Some(unit).filter(|unit| unit.is_empty());
         items.extend(draft.charges.drain(..).map(|charge| charged_item(charge, spare.pop().and_then(no_unit))));
-        self.memory.shared.keep(spare);
+        self.memory.shared = spare;
         items
     }
 

@@ -12,7 +12,6 @@ use super::body::bill::{BalanceChange, Line, Source};
 use super::clauses::derived::{DerivedLine, derived};
 pub use super::clauses::subjects::narrowest;
 use super::clauses::subjects::subject_of;
-use super::fold_memory::FoldMemory;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
 use super::rating::usage_stage::{ChargeReason, PricedSeries};
@@ -48,7 +47,7 @@ pub struct Draft<'a> {
     pub has_unpriced: bool,
     /// Of each item: what earlier stages left to be paid.
     pub net: Vec<Money>,
-    by_item: Vec<ItemLines>,
+    pub(super) by_item: Vec<ItemLines>,
     /// Of usage lines, by their ids: what private rates changed of their amounts, and what commitments on usage added.
     repriced: BTreeMap<u32, Money>,
     overage: BTreeMap<u32, Money>,
@@ -70,7 +69,7 @@ pub struct Draft<'a> {
 
 /// The lines of one item so far.
 #[derive(Default)]
-struct ItemLines {
+pub(super) struct ItemLines {
     /// Their sums by stage. A clause looks at these and never at all lines before it, so that a fold grows with series
     /// x clauses.
     sums: SmallVec<[StageSum; 1]>,
@@ -124,22 +123,6 @@ impl<'a> Draft<'a> {
             tallies: BTreeMap::new(),
             returned_tallies: Vec::new(),
             year_to_date: BTreeMap::new(),
-        }
-    }
-
-    /// With room for this many series and usage lines, and for what clauses add to a small bill.
-    pub(in crate::billing) fn with_room(
-        payer: &'a AccountId,
-        (series, lines): (usize, usize),
-        memory: &FoldMemory,
-    ) -> Draft<'a> {
-        let more = series.min(16) + 1;
-        Draft {
-            items: Vec::with_capacity(series),
-            net: Vec::with_capacity(series + more),
-            by_item: Vec::with_capacity(series + more),
-            lines: memory.lines.take(lines + more),
-            ..Draft::new(payer)
         }
     }
 
@@ -352,7 +335,6 @@ pub struct Terms<'a> {
     pub interim: bool,
     /// Those that are a bill of their own are in it.
     pub own_shortfalls: bool,
-    pub memory: &'a FoldMemory,
 }
 
 impl<'a> Terms<'a> {

@@ -19,8 +19,8 @@ use super::input::{FoldError, FoldInput};
 use super::plans::fees::{self, Fees};
 use super::plans::grants::Grant;
 use super::plans::plan_terms::{PlanTerms, expand};
-use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
-use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge};
+use super::rating::rating_input::{CounterOrder, RatingInput, gather, sized_series, with_sizes};
+use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
 use super::usage_lines::begin_drafts;
 use crate::base::money::Quantity;
 use crate::contract::terms::{Clause, Contract};
@@ -39,20 +39,22 @@ pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsL
     let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
     let (expanded, plans) = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle)).unzip();
     let plans = plans.unwrap_or_default();
-    let (bodies, left) = fold_under(input, (expanded.as_ref().or(contract), &plans), &FoldMemory::default())?;
+    let terms = (expanded.as_ref().or(contract), &plans);
+    let (bodies, left) = fold_under((input, CounterOrder::Any), terms, &mut FoldMemory::default())?;
     Ok((bodies, plans.grants.into_iter().zip(left).collect()))
 }
 
 /// Folds under a contract that is in force and has its plans expanded.
 pub(super) fn fold_under<'a>(
-    input: &FoldInput<'a>,
+    (input, order): (&FoldInput<'a>, CounterOrder),
     (contract, plans): (Option<&'a Contract>, &'a PlanTerms),
-    memory: &FoldMemory,
+    memory: &mut FoldMemory,
 ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     let sized = sized_series(input);
-    let mut counters = with_sizes(input, &sized);
-    let gathered = gather(input, (contract, plans), &mut counters)?;
+    let mut counters = with_sizes(input, &sized, memory.counters.take(input.counters.len()));
+    let order = if sized.is_empty() { order } else { CounterOrder::Any };
+    let gathered = gather(input, (contract, plans), (&mut counters, order), memory.used.take(input.counters.len()))?;
     let subscriber = contract.filter(|contract| !contract.subscriptions.is_empty());
     let mut idle_series = gathered.homes(input);
     if let Some(contract) = subscriber {
@@ -73,9 +75,8 @@ pub(super) fn fold_under<'a>(
         spans: &spans,
         year: year_of_fold(input),
         ladders: YearLadders::new(input),
-        memory,
     };
-    let mut charged = charge(catalogue, &context, &used, &selectors, &counters)?;
+    let mut charged = charge_in(&mut memory.rating, (catalogue, &context), (&used, &selectors, &counters))?;
     let (settled, tallies) = match subscriber.is_some() || !charged.taken_back.is_empty() {
         true => add_fees_and_returns(input, subscriber, &used, &mut charged)?,
         false => Default::default(),
@@ -110,12 +111,11 @@ pub(super) fn fold_under<'a>(
             input,
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
-            memory,
         };
         let bit = |stage: &Stage| 1u32 << *stage as u32;
         let with_clauses = contract.clauses.iter().flat_map(Clause::stages).fold(0, |all, stage| all | bit(stage));
         for stage in stages.iter().filter(|stage| with_clauses & bit(stage) != 0 && **stage != Stage::Rounding) {
-            terms.apply(*stage, &mut drafts)?;
+            terms.apply_with(*stage, &mut drafts, &mut memory.charge_names)?;
         }
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;
     } else {
@@ -130,13 +130,21 @@ pub(super) fn fold_under<'a>(
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
     let usage = (&used[..], &charged.quantities[..], &mut charged.pools[..]);
+    let (count, mut bodies) = (drafts.len(), memory.bodies.take(drafts.len()));
     let mut builder = BillBuilder::new(input, (contract, stages), usage, memory);
-    let (count, mut bodies) = (drafts.len(), Vec::with_capacity(drafts.len()));
     for draft in &mut drafts {
         let is_last = bodies.len() + 1 == count;
         bodies.push(builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft, is_last)?);
     }
-    Ok((bodies, charged.grants_left))
+    drop(builder);
+
+    memory.recycle_drafts(drafts);
+    let UsageCharges { pools, quantities, grants_left, .. } = { charged };
+    memory.rating.pools.put(pools);
+    memory.rating.quantities.put(quantities);
+    memory.used.put(used);
+    memory.counters.put(counters);
+    Ok((bodies, grants_left))
 }
 
 /// Lines that say to whom a return goes, by their series, and the tallies that come back.

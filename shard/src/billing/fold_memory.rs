@@ -1,126 +1,92 @@
 //! The memory that one fold leaves to the next. A bulk close makes millions of small bills, and allocating their parts
 //! anew takes each of them through memory that is not in the processor's cache. No bill depends on what is kept here.
 
-use std::hash::BuildHasher as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use foldhash::fast::FixedState;
-use hashbrown::HashTable;
+use std::sync::Arc;
 
 use super::body::bill::{BillBody, Item, Line, SharedPool};
-use super::rating::charge_part::ChargePart;
-use crate::base::id::ClauseId;
-use crate::base::text::{Ends, is_same_text};
+use super::clauses::charge_names::ChargeNames;
+use super::draft::{Charge, Draft, ItemLines};
+use super::input::Counter;
+use super::rating::usage_stage::{PricedSeries, StageMemory};
+use super::spare::{KEPT_MAX, Spare};
+use crate::base::id::AccountId;
+use crate::base::money::Money;
+use crate::pricing::order::Stage;
 use crate::usage::series::Dimensions;
-
-/// Dimensions of charges that are kept: about 1 MB.
-const CHARGE_NAMES_MAX: usize = 4_096;
-
-/// Longer lists belong to large bills, and are freed.
-const KEPT_MAX: usize = 512;
 
 /// The parts of an item that it shares with its series and its SKU.
 pub(super) type SharedParts = (Arc<Dimensions>, Arc<str>);
 
-/// Starts empty. It serves one fold at a time; its locks only keep the public types that refer to it `Sync`.
+/// Starts empty, and serves one fold at a time.
 #[derive(Default)]
-pub struct FoldMemory {
-    /// Of the items that clauses charge, such as a tax on one service. Only looked up.
-    charge_names: Mutex<HashTable<Arc<Dimensions>>>,
-    pub(super) charges: Spare<ChargePart>,
-    pub(super) lines: Spare<Line>,
+pub(crate) struct FoldMemory {
+    /// For the caller's input, and for the fold's sorted copy.
+    pub input: Spare<Counter<'static>>,
+    pub(super) counters: Spare<Counter<'static>>,
+    pub(super) used: Spare<PricedSeries<'static>>,
+    pub(super) rating: StageMemory,
+    pub(super) drafts: Spare<Draft<'static>>,
+    draft: DraftMemory,
+    pub(super) charge_names: ChargeNames,
     pub(super) items: Spare<Item>,
     /// Of the items of the bill before. Counting a reference is slow where other threads count the same one.
-    pub(super) shared: Spare<SharedParts>,
-    /// With room for their keys and slices.
-    pools: Mutex<Vec<SharedPool>>,
+    pub(super) shared: Vec<SharedParts>,
+    pub(super) pools: Spare<SharedPool>,
+    pub(super) stages: Spare<Stage>,
+    pub(super) bodies: Spare<BillBody>,
 }
 
-/// A list that is kept between folds.
-pub(super) struct Spare<T>(Mutex<Vec<T>>);
-
-impl<T> Default for Spare<T> {
-    fn default() -> Self {
-        Spare(Mutex::default())
-    }
-}
-
-impl<T> Spare<T> {
-    /// The list as it was left, with room for so many more.
-    pub fn take(&self, room: usize) -> Vec<T> {
-        let mut list = std::mem::take(&mut *lock(&self.0));
-        list.reserve_exact(room);
-        list
-    }
-
-    /// Keeps the room of a list.
-    pub fn put(&self, mut list: Vec<T>) {
-        if list.capacity() <= KEPT_MAX {
-            list.clear();
-            self.keep(list);
-        }
-    }
-
-    /// Keeps a list with its values.
-    pub fn keep(&self, list: Vec<T>) {
-        *lock(&self.0) = list;
-    }
-}
-
-/// A fold that panics leaves nothing here that another could not use.
-fn lock<T>(kept: &Mutex<T>) -> MutexGuard<'_, T> {
-    kept.lock().unwrap_or_else(PoisonError::into_inner)
+/// The lists of one draft.
+#[derive(Default)]
+struct DraftMemory {
+    items: Spare<usize>,
+    charges: Spare<Charge>,
+    lines: Spare<Line>,
+    net: Spare<Money>,
+    by_item: Spare<ItemLines>,
 }
 
 impl FoldMemory {
-    /// Takes the memory of a body that is no longer needed.
-    pub fn recycle(&self, body: &mut BillBody) {
-        if body.lines.len().max(body.items.len()) > KEPT_MAX {
-            return;
-        }
-        let mut shared = self.shared.take(0);
-        shared.clear();
-        shared.extend(body.items.drain(..).rev().map(|item| (item.series.dimensions, item.unit)));
-        self.shared.keep(shared);
-        self.items.put(std::mem::take(&mut body.items));
-        self.lines.put(std::mem::take(&mut body.lines));
-
-        let mut pools = lock(&self.pools);
-        if pools.len() < KEPT_MAX {
-            pools.append(&mut body.pools);
-        }
+    /// A draft with room for this many series and usage lines, and for what clauses add to a small bill.
+    #[inline]
+    pub(super) fn new_draft<'a>(&mut self, payer: &'a AccountId, (series, lines): (usize, usize)) -> Draft<'a> {
+        let (more, spare, mut draft) = (series.min(16) + 1, &mut self.draft, Draft::new(payer));
+        (draft.items, draft.charges) = (spare.items.take(series), spare.charges.take(0));
+        (draft.net, draft.by_item) = (spare.net.take(series + more), spare.by_item.take(series + more));
+        draft.lines = spare.lines.take(lines + more);
+        draft
     }
 
-    /// A pool of an earlier bill, to be overwritten.
-    pub(super) fn spare_pool(&self) -> Option<SharedPool> {
-        lock(&self.pools).pop()
+    /// Takes the memory of drafts that have become bodies.
+    pub(super) fn recycle_drafts(&mut self, mut drafts: Vec<Draft<'_>>) {
+        if let Some(draft) = drafts.first_mut() {
+            self.draft.items.put(std::mem::take(&mut draft.items));
+            self.draft.charges.put(std::mem::take(&mut draft.charges));
+            self.draft.net.put(std::mem::take(&mut draft.net));
+            self.draft.by_item.put(std::mem::take(&mut draft.by_item));
+        }
+        self.drafts.put(drafts);
     }
 
-    /// The dimensions of a clause's charge: the service, with the clause as usage type.
-    pub(super) fn charge_name(&self, service: &str, clause: &ClauseId) -> Arc<Dimensions> {
-        let (mut known, clause) = (lock(&self.charge_names), clause.as_str());
-        let hash = |service: &str, clause: &str| {
-            let [service, clause] = [service, clause].map(|text| Ends::of(text.as_bytes()).words);
-            FixedState::default().hash_one((service.0 ^ clause.1.rotate_left(32), service.1 ^ clause.0))
-        };
-        let is_it =
-            |own: &Arc<Dimensions>| is_same_text(&own.service, service) && is_same_text(&own.usage_type, clause);
-        if let Some(dimensions) = known.find(hash(service, clause), is_it) {
-            return dimensions.clone();
+    /// Takes the memory of bodies that are no longer needed.
+    pub fn recycle(&mut self, mut bodies: Vec<BillBody>) {
+        if let Some(body) = bodies.first_mut().filter(|own| own.lines.len().max(own.items.len()) <= KEPT_MAX) {
+            self.shared.clear();
+            self.shared.extend(body.items.drain(..).rev().map(|item| (item.series.dimensions, item.unit)));
+            self.items.put(std::mem::take(&mut body.items));
+            self.draft.lines.put(std::mem::take(&mut body.lines));
+            self.stages.put(std::mem::take(&mut body.stages));
+            if self.rating.old_pools.len() < KEPT_MAX {
+                self.rating.old_pools.append(&mut body.pools);
+            }
+            self.pools.put(std::mem::take(&mut body.pools));
         }
-
-        if known.len() >= CHARGE_NAMES_MAX {
-            known.clear();
-        }
-        let (operation, region, attributes) = Default::default();
-        let new = Dimensions { service: service.into(), usage_type: clause.into(), operation, region, attributes };
-        let hash_of = |own: &Arc<Dimensions>| hash(&own.service, &own.usage_type);
-        known.insert_unique(hash(service, clause), Arc::new(new), hash_of).get().clone()
+        self.bodies.put(bodies);
     }
 }
 
 /// Another reference to `wanted`, which is `spare` if that is one.
 #[inline]
-pub(super) fn share<T: ?Sized>(wanted: &Arc<T>, spare: Option<Arc<T>>) -> Arc<T> {
+pub(crate) fn share<T: ?Sized>(wanted: &Arc<T>, spare: Option<Arc<T>>) -> Arc<T> {
     spare.filter(|spare| Arc::ptr_eq(spare, wanted)).unwrap_or_else(|| wanted.clone())
 }

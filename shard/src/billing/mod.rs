@@ -12,6 +12,7 @@ pub(crate) mod invoicing;
 pub(crate) mod plans;
 pub(crate) mod prepared;
 mod rating;
+mod spare;
 mod usage_lines;
 pub(crate) mod v1;
 

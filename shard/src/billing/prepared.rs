@@ -6,6 +6,7 @@ use super::fold::fold_under;
 use super::fold_memory::FoldMemory;
 use super::input::{FoldError, FoldInput};
 use super::plans::plan_terms::{PlanTerms, expand};
+pub(crate) use super::rating::rating_input::CounterOrder;
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
@@ -40,7 +41,11 @@ impl PreparedTerms {
     }
 
     /// The same as [`super::fold::fold`], for an input with this hierarchy and contract.
-    pub fn fold<'a>(&'a self, input: &FoldInput<'a>, memory: &FoldMemory) -> Result<Vec<BillBody>, FoldError> {
+    pub fn fold<'a>(
+        &'a self,
+        input: (&FoldInput<'a>, CounterOrder),
+        memory: &mut FoldMemory,
+    ) -> Result<Vec<BillBody>, FoldError> {
         fold_under(input, (self.contract.as_ref(), &self.plans), memory).map(|(bodies, _)| bodies)
     }
 }

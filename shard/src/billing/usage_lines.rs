@@ -17,7 +17,7 @@ pub(super) fn begin_drafts<'a>(
     used: &[PricedSeries<'a>],
     charged: &mut UsageCharges<'a>,
     with_unpriced: impl Iterator<Item = &'a AccountId>,
-    memory: &FoldMemory,
+    memory: &mut FoldMemory,
 ) -> Result<Vec<Draft<'a>>, FoldError> {
     // Charges are large, so their positions are sorted: by series, and within one in the order in which they were made.
     let mut charges = std::mem::take(&mut charged.charges);
@@ -51,7 +51,7 @@ pub(super) fn begin_drafts<'a>(
             })?;
         }
     }
-    memory.charges.put(charges);
+    memory.rating.charges.put(charges);
     drafts.retain(|draft| !draft.items.is_empty());
 
     // A payer without usage may still need a bill.
@@ -68,7 +68,7 @@ pub(super) fn begin_drafts<'a>(
 }
 
 /// A draft for each payer, with room for its series and their charges. `charges` are sorted by their series.
-fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)], memory: &FoldMemory) -> Vec<Draft<'a>> {
+fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)], memory: &mut FoldMemory) -> Vec<Draft<'a>> {
     // Series of one payer mostly follow each other.
     let (mut sizes, mut rest, mut until) = (SmallVec::<[_; 2]>::new(), charges, 0);
     for run in used.chunk_by(|one, next| std::ptr::eq(one.payer, next.payer)) {
@@ -79,10 +79,10 @@ fn empty_drafts<'a>(used: &[PricedSeries<'a>], charges: &[(u32, u32)], memory: &
     }
     sizes.sort_unstable();
 
-    let mut drafts: Vec<Draft<'a>> = Vec::with_capacity(1);
+    let mut drafts: Vec<Draft<'a>> = memory.drafts.take(1);
     for runs in sizes.chunk_by(|one, next| one.0 == next.0) {
         let (series, lines) = runs.iter().fold((0, 0), |sum, run| (sum.0 + run.1, sum.1 + run.2));
-        drafts.push(Draft::with_room(runs[0].0, (series, lines), memory));
+        drafts.push(memory.new_draft(runs[0].0, (series, lines)));
     }
     drafts
 }

@@ -101,7 +101,12 @@ impl Scope {
 
     #[inline]
     pub fn matches(&self, subject: &Subject<'_>) -> bool {
-        !(self.names_service() || self.names_attribute() || self.names_members()) || self.matches_patterns(subject)
+        self.is_everything() || self.matches_patterns(subject)
+    }
+
+    #[inline]
+    pub(crate) fn is_everything(&self) -> bool {
+        !(self.names_service() || self.names_attribute() || self.names_members())
     }
 
     #[inline(never)]

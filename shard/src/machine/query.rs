@@ -21,6 +21,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
+use crate::billing::fold_memory::share;
 use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::contract::balance::BalanceKey;
@@ -161,11 +162,12 @@ impl SlotData {
     }
 
     /// Adds the counters of some series in a cycle that is in memory, as a fold under that catalogue takes them.
+    /// Their dimensions are taken from the end of `spare` where those are the same.
     pub(super) fn add_counters(
         &self,
         series: impl Iterator<Item = u32>,
         (cycle, catalogue): (CycleId, &Catalogue),
-        counters: &mut Vec<FoldCounter>,
+        (counters, spare): (&mut Vec<FoldCounter>, &mut Vec<Arc<Dimensions>>),
     ) {
         // Series of one meter often follow each other.
         let mut latest: Option<(u16, MeterIndex, bool)> = None;
@@ -185,10 +187,12 @@ impl SlotData {
             let meter = meter.expect("usage is counted only in cycles whose catalogue version has its meter");
             latest = Some((metric.meter, meter, keeps));
             let account = &self.series.members[row.member as usize].account;
-            for (bucket, SideCell { value, records }) in std::iter::once(first).chain(cells) {
-                let series = SeriesKey { account: account.clone(), dimensions: metric.dimensions.clone() };
+            let mut next = Some(first);
+            while let Some((bucket, SideCell { value, records })) = next {
+                let series = SeriesKey { account: account.clone(), dimensions: share(&metric.dimensions, spare.pop()) };
                 let observations = std::mem::take(&mut observations);
                 counters.push(FoldCounter { series, meter, bucket, value, records, observations });
+                next = cells.next();
             }
         }
     }
@@ -461,7 +465,8 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
         let mut source = self.source_of(row, cycle, None, blobs)?;
-        slot.add_counters(slot.series_of(row).into_iter(), (cycle, &source.catalogue), &mut source.counters);
+        let counters = (&mut source.counters, &mut Vec::new());
+        slot.add_counters(slot.series_of(row).into_iter(), (cycle, &source.catalogue), counters);
         Ok(source)
     }
 

@@ -1,6 +1,6 @@
 //! Tables that spare each bill a pass over the whole catalogue.
 
-use super::catalogue::{Catalogue, MeterIndex, Price, PriceIndex};
+use super::catalogue::{Catalogue, MeterIndex, Price, PriceIndex, SkuIndex};
 use super::document_pool::PoolPeriod;
 
 impl Catalogue {
@@ -12,6 +12,15 @@ impl Catalogue {
         }
         let yearly = self.prices.iter().zip(0..).filter(|(price, _)| price.period == PoolPeriod::ContractYear);
         self.yearly_prices = yearly.map(|(_, index)| PriceIndex(index)).collect();
+
+        let mut ids: Vec<&str> = self.skus.iter().map(|sku| sku.id.as_str()).collect();
+        ids.sort_unstable();
+        self.sku_ranks = self.skus.iter().map(|sku| ids.partition_point(|id| *id < sku.id.as_str()) as u32).collect();
+    }
+
+    /// Sorts SKUs as their ids do: equal ids have equal ranks.
+    pub(crate) fn sku_rank(&self, sku: SkuIndex) -> u32 {
+        self.sku_ranks[sku.0 as usize]
     }
 
     /// The prices whose pools last a contract year.

@@ -282,6 +282,7 @@ pub struct SeriesPattern {
 
 impl SeriesPattern {
     /// Whether a series of a meter that is known to match service and usage type belongs here.
+    #[inline]
     fn matches_rest<N: AsRef<str>, V: AsRef<str>>(&self, operation: &str, region: &str, attributes: &[(N, V)]) -> bool {
         self.operation.matches(operation)
             && self.region.matches(region)
@@ -439,9 +440,10 @@ pub struct Catalogue {
     pub(super) meter_lookup: Lookup<Lookup<Vec<MeterIndex>>>,
     pub(super) meter_ids: Lookup<MeterIndex>,
     pub(super) sku_ids: Lookup<SkuIndex>,
-    /// The first meter that each SKU prices. This and the next spare a bill a pass over the whole catalogue.
+    /// The first meter that each SKU prices. This and the next two spare a bill a pass over the whole catalogue.
     pub(super) first_meters: Vec<Option<MeterIndex>>,
     pub(super) yearly_prices: Vec<PriceIndex>,
+    pub(super) sku_ranks: Vec<u32>,
 }
 
 impl Catalogue {

@@ -156,6 +156,7 @@ impl Compiler<'_> {
             sku_ids: Lookup::default(),
             first_meters: Vec::new(),
             yearly_prices: Vec::new(),
+            sku_ranks: Vec::new(),
         };
 
         // Index meters and SKUs, and link them to each other and to the free pools.

@@ -55,7 +55,7 @@ impl Pattern {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Pattern::Any => true,

@@ -1,5 +1,6 @@
 //! Applies contract clauses in stages: rates, discounts, commitments, credits and tax.
 
+pub(super) mod charge_names;
 pub mod deficit;
 pub mod derived;
 pub mod stage;

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
@@ -59,6 +60,16 @@ fn covered(clause: &Clause, draft: &Draft<'_>, item: usize) -> Option<Money> {
 impl<'a> Terms<'a> {
     /// Applies one stage's clauses, in their order, to all bills of the hierarchy.
     pub fn apply(&self, stage: Stage, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
+        self.apply_with(stage, drafts, &mut ChargeNames::default())
+    }
+
+    /// The same, for one of many bills.
+    pub(in crate::billing) fn apply_with(
+        &self,
+        stage: Stage,
+        drafts: &mut Vec<Draft<'a>>,
+        names: &mut ChargeNames,
+    ) -> Result<(), FoldError> {
         for clause in self.contract.clauses_of(stage, self.cycle) {
             match &clause.mechanism {
                 Mechanism::PrivateRate(rate) => {
@@ -86,7 +97,7 @@ impl<'a> Terms<'a> {
                 Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts)?,
                 Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts)?,
                 Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts)?,
-                Mechanism::Tax(tax) => self.tax(clause, tax, drafts)?,
+                Mechanism::Tax(tax) => self.tax((clause, tax), drafts, names)?,
                 // What a bill's total comes to elsewhere is up to the last stage.
                 Mechanism::Currency(_) => {}
             }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
+use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
 use crate::base::money::{Money, Rate};
 use crate::base::text::compare_texts;
@@ -23,22 +24,31 @@ use crate::pricing::rounding::RoundingRule;
 impl Terms<'_> {
     pub(in crate::billing) fn tax(
         &self,
-        clause: &Clause,
-        tax: &Tax,
+        (clause, tax): (&Clause, &Tax),
         drafts: &mut [Draft<'_>],
+        names: &mut ChargeNames,
     ) -> Result<(), FoldError> {
         let taxes = if tax.is_included { self.contract.clauses_of(Stage::Tax, self.cycle) } else { Vec::new() };
+        let has_one_rate = !tax.is_included && tax.rates.first().is_some_and(|rate| rate.scope.is_everything());
+        let is_on_everything =
+            has_one_rate && clause.scope.is_everything() && clause.exclude.is_empty() && clause.days.is_empty();
         for draft in drafts.iter_mut() {
             let (own, payer): (&Draft<'_>, _) = (draft, draft.payer);
             let items = (0..own.net.len()).filter(|item| self.is_taxed(own, *item));
-            let charges = items.map(|item| (self.subject(own, item), own.net[item]));
             let mut bases = TaxBases::new();
-            add_tax_bases((clause, tax), &taxes, charges, &mut bases).ok_or_else(|| overflow(clause))?;
+            let added = if is_on_everything {
+                let mut charges = items.map(|item| (self.service(own, item), own.net[item]));
+                charges.try_for_each(|(service, amount)| add_to_base((0, service, None), amount, &mut bases))
+            } else {
+                let charges = items.map(|item| (self.subject(own, item), own.net[item]));
+                add_tax_bases((clause, tax), &taxes, charges, &mut bases)
+            };
+            added.ok_or_else(|| overflow(clause))?;
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let add = |line: Line| {
-                    let names = || self.memory.charge_name(service, &clause.id);
-                    let item = draft.charged_item((payer, service, &clause.id), line.stage, names);
+                    let dimensions = || names.of(service, &clause.id);
+                    let item = draft.charged_item((payer, service, &clause.id), line.stage, dimensions);
                     added = std::mem::replace(&mut added, Ok(())).and(draft.add(item, line));
                 };
                 base.lines((clause, tax), &self.catalogue.rounding, add).ok_or_else(|| overflow(clause))?;
@@ -46,6 +56,14 @@ impl Terms<'_> {
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn service<'d>(&'d self, draft: &'d Draft<'_>, item: usize) -> &'d str {
+        match draft.items.get(item) {
+            Some(index) => &self.used[*index].series.service,
+            None => &draft.charges[item - draft.items.len()].series.service,
+        }
     }
 
     /// Taxes are not taxed, and what comes back takes the taxes of then with it.
@@ -83,22 +101,33 @@ pub(in crate::billing) fn add_tax_bases<'s>(
 ) -> Option<()> {
     for (subject, amount) in charges {
         let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) else { continue };
-        let (service, within) = (&subject.dimensions.service, tax.is_included.then(|| included(taxes, &subject)));
-        let order = |own: &TaxBase| {
-            let by_service = || compare_texts(&own.service, service);
-            own.rate.cmp(&rate).then_with(by_service).then_with(|| own.within.cmp(&within))
-        };
+        let within = tax.is_included.then(|| included(taxes, &subject));
+        add_to_base((rate, &subject.dimensions.service, within), amount, bases)?;
+    }
+    Some(())
+}
 
-        // Charges mostly come in the order of their services.
-        let position = match bases.last().map(order) {
-            None | Some(Ordering::Less) => Err(bases.len()),
-            Some(Ordering::Equal) => Ok(bases.len() - 1),
-            Some(Ordering::Greater) => bases.binary_search_by(order),
-        };
-        match position {
-            Ok(at) => bases[at].amount = bases[at].amount.checked_add(amount)?,
-            Err(at) => bases.insert(at, TaxBase { rate, service: service.into(), within, amount }),
-        }
+/// `None` on overflow.
+#[inline(always)]
+fn add_to_base(
+    (rate, service, within): (usize, &str, Option<Rate>),
+    amount: Money,
+    bases: &mut TaxBases,
+) -> Option<()> {
+    let order = |own: &TaxBase| {
+        let by_service = || compare_texts(&own.service, service);
+        own.rate.cmp(&rate).then_with(by_service).then_with(|| own.within.cmp(&within))
+    };
+
+    // Charges mostly come in the order of their services.
+    let position = match bases.last().map(order) {
+        None | Some(Ordering::Less) => Err(bases.len()),
+        Some(Ordering::Equal) => Ok(bases.len() - 1),
+        Some(Ordering::Greater) => bases.binary_search_by(order),
+    };
+    match position {
+        Ok(at) => bases[at].amount = bases[at].amount.checked_add(amount)?,
+        Err(at) => bases.insert(at, TaxBase { rate, service: service.into(), within, amount }),
     }
     Some(())
 }

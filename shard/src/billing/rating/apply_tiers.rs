@@ -249,21 +249,27 @@ impl<'a> UsageStage<'a> {
     }
 
     /// A slice's source and rate; noted down with its pool.
-    #[inline]
     pub(in crate::billing) fn priced(
         &mut self,
         (price, ladder): (&Price, &Ladder),
         slice: &Slice,
         pool: Option<u32>,
     ) -> (Source, Rate) {
+        let (tier, package, rate) = self.note_slice(ladder, slice, pool);
+        (Source::Price { price: price.id.clone(), tier, package }, rate)
+    }
+
+    /// Adds a slice to its pool, and answers its tier, the size of its packages and its rate.
+    #[inline(always)]
+    fn note_slice(&mut self, ladder: &Ladder, slice: &Slice, pool: Option<u32>) -> (Tier, Option<Quantity>, Rate) {
         let tier = &ladder.tiers[slice.tier];
         let package = tier.block.or(ladder.package.map(|package| package.size));
         let (rate, tier) = (tier.rate, Tier { index: slice.tier as u32 + 1, begin: tier.begin, end: tier.end });
         if let Some(pool) = pool {
             let slice = PoolSlice { tier, quantity: slice.quantity, rate, amount: slice.amount };
-            self.pools[pool as usize].slices.push(slice);
+            self.pools[pool as usize].slices.extend(std::iter::once(slice));
         }
-        (Source::Price { price: price.id.clone(), tier, package }, rate)
+        (tier, package, rate)
     }
 
     /// Divides a slice over the members.
@@ -276,7 +282,7 @@ impl<'a> UsageStage<'a> {
         weights: &[i128],
         window: Option<&Window>,
     ) {
-        let (source, rate) = self.priced((price, ladder), slice, pool);
+        let (tier, package, rate) = self.note_slice(ladder, slice, pool);
         let quantities = match price.attribution {
             Attribution::Prorata => prorata_parts(slice.quantity.0, weights),
             Attribution::Sequence => self.take(slice.quantity.0, members, window),
@@ -290,7 +296,8 @@ impl<'a> UsageStage<'a> {
         for ((&item, &quantity), &amount) in members.iter().zip(quantities).zip(amounts) {
             if quantity != 0 || amount != 0 {
                 let (quantity, rate) = (Some(quantity), Some(rate));
-                let part = || ChargePart { item, source: source.clone(), quantity, rate, amount, pool };
+                let source = || Source::Price { price: price.id.clone(), tier, package };
+                let part = || ChargePart { item, source: source(), quantity, rate, amount, pool };
                 self.charges.extend(std::iter::once_with(part));
             }
         }

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 
 use smallvec::SmallVec;
 
+use crate::base::money::Quantity;
 use crate::base::wide::{Rounding, multiply_divide, product, split};
 
 /// One number for each series of a pool. Most pools have few series, and then these need no allocation.
@@ -31,7 +32,21 @@ pub fn prorata_parts(total: i128, weights: &[i128]) -> Parts {
 /// Of two parts, the first has the larger remainder exactly where it would be rounded up.
 fn first_of_two(total: i128, one: i128, other: i128) -> Option<i128> {
     let sum = one.checked_add(other).filter(|sum| total >= 0 && one >= 0 && other >= 0 && *sum > 0)?;
-    if total == sum { Some(one) } else { multiply_divide(total, one, sum, Rounding::HalfUp) }
+    if total == sum {
+        return Some(one);
+    }
+
+    // Weights are mostly whole units. Without their decimals the product fits 64 bits, which divide much faster.
+    const UNIT: u64 = Quantity::ONE.0 as u64;
+    if let (Ok(total), Ok(sum)) = (u64::try_from(total), u64::try_from(sum))
+        && sum.is_multiple_of(UNIT)
+        && (one as u64).is_multiple_of(UNIT)
+        && let Some(product) = total.checked_mul(one as u64 / UNIT)
+    {
+        let sum = sum / UNIT;
+        return Some(i128::from(product / sum) + i128::from(product % sum * 2 >= sum));
+    }
+    multiply_divide(total, one, sum, Rounding::HalfUp)
 }
 
 fn divide(total: i128, weights: &[i128]) -> Parts {

@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::attribute::netted;
 use super::measure::{ActivePeriod, MeasuredSeries};
@@ -41,8 +42,14 @@ pub(in crate::billing) fn sized_series(input: &FoldInput<'_>) -> Vec<SeriesKey> 
 }
 
 /// The counters, those of meters with sizes under their `sized` series and with their time alone as the bucket.
-pub(in crate::billing) fn with_sizes<'a>(input: &FoldInput<'a>, sized: &'a [SeriesKey]) -> Vec<Counter<'a>> {
-    let (mut counters, mut sized) = (input.counters.clone(), sized.iter().peekable());
+/// They are added to `counters`, which is empty.
+pub(in crate::billing) fn with_sizes<'a>(
+    input: &FoldInput<'a>,
+    sized: &'a [SeriesKey],
+    mut counters: Vec<Counter<'a>>,
+) -> Vec<Counter<'a>> {
+    let mut sized = sized.iter().peekable();
+    counters.extend_from_slice(&input.counters);
     for counter in &mut counters {
         let Some(series) = sized.peek().copied() else { break };
         let meter = input.catalogue.meter(counter.meter);
@@ -54,23 +61,33 @@ pub(in crate::billing) fn with_sizes<'a>(input: &FoldInput<'a>, sized: &'a [Seri
     counters
 }
 
-/// Sorts the counters, joins those of a series and finds out what prices it.
+/// How the counters of a fold are given.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CounterOrder {
+    Any,
+    /// They are of one account and sorted by series and bucket. Those of one series share their dimensions in memory,
+    /// and have different buckets.
+    Sorted,
+}
+
+/// Sorts the counters, joins those of a series and finds out what prices it. `used` is empty, and gets the series.
 pub(in crate::billing) fn gather<'a>(
     input: &FoldInput<'a>,
     (contract, plans): (Option<&Contract>, &PlanTerms),
-    counters: &mut [Counter<'a>],
+    (counters, order): (&mut [Counter<'a>], CounterOrder),
+    mut used: Vec<PricedSeries<'a>>,
 ) -> Result<RatingInput<'a>, FoldError> {
     let period = input.period();
     let dated = contract.iter().flat_map(|own| &own.clauses).filter(|own| !own.days.is_empty());
     let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
-    let has_one_each = counters.is_sorted_by(|one, next| one.series < next.series);
-    if !has_one_each {
+    let is_sorted = order == CounterOrder::Sorted;
+    let has_one_each = !is_sorted && counters.is_sorted_by(|one, next| one.series < next.series);
+    if !is_sorted && !has_one_each {
         // By value too, so that the order in which two counters of one bucket come cannot matter.
         counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
     }
 
-    let mut used: Vec<PricedSeries<'a>> = Vec::with_capacity(counters.len());
     let mut selectors = Vec::new();
     let mut unpriced = UnpricedByPayer::new();
     let mut known: Option<(&AccountId, &'a AccountId, Option<_>, Option<&[Period]>)> = None;
@@ -78,11 +95,14 @@ pub(in crate::billing) fn gather<'a>(
     while at < counters.len() {
         // Take the counters of one series. Series of one account share one lookup in the hierarchy.
         let first = counters[at];
-        let is_same = |own: &&Counter<'_>| !has_one_each && own.series.cmp(first.series).is_eq();
+        let is_same = |own: &&Counter<'_>| match order {
+            CounterOrder::Sorted => Arc::ptr_eq(&own.series.dimensions, &first.series.dimensions),
+            CounterOrder::Any => !has_one_each && own.series.cmp(first.series).is_eq(),
+        };
         let end = at + 1 + counters[at + 1..].iter().take_while(is_same).count();
         let account = &first.series.account;
         let (payer, group, periods) = match known {
-            Some((last, payer, group, periods)) if is_same_text(last.as_str(), account.as_str()) => {
+            Some((last, payer, group, periods)) if is_sorted || is_same_text(last.as_str(), account.as_str()) => {
                 (payer, group, periods)
             }
             _ => {
@@ -167,7 +187,7 @@ pub(in crate::billing) fn gather<'a>(
             by_hours(input, &mut counters[at..end])
         } else {
             let sku = catalogue.sku_of(first.meter, &series.operation, &series.region, &series.attributes);
-            if cuts(sku).is_empty() {
+            if !meter.tells_days() || cuts(sku).is_empty() {
                 settle(sku, measured, records, period);
                 at = end;
                 continue;
@@ -338,11 +358,13 @@ impl<'a> RatingInput<'a> {
         }
 
         // Stable, and the counted series are in the order of their dimensions already.
+        let has_accounts = hierarchy.accounts().len() > 1 || !idle_series.is_empty();
         used.sort_by(|a, b| {
-            let sku = |used: &PricedSeries<'b>| catalogue.sku(used.sku).id.as_str();
-            let by_account = compare_texts(a.series.account.as_str(), b.series.account.as_str());
-            match by_account.then_with(|| if a.sku == b.sku { Ordering::Equal } else { compare_texts(sku(a), sku(b)) })
-            {
+            let by_account = match has_accounts {
+                true => compare_texts(a.series.account.as_str(), b.series.account.as_str()),
+                false => Ordering::Equal,
+            };
+            match by_account.then_with(|| catalogue.sku_rank(a.sku).cmp(&catalogue.sku_rank(b.sku))) {
                 Ordering::Equal if !idle_series.is_empty() => {
                     a.series.dimensions.cmp(&b.series.dimensions).then_with(|| a.group.cmp(&b.group))
                 }

@@ -21,9 +21,9 @@ use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::billing::adjustments::returned::{ReturnedCharge, TakenBack};
 use crate::billing::annual::year_ladders::YearLadders;
 use crate::billing::body::bill::{SharedPool, Source, UnpricedReason};
-use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{Counter, FoldError};
 use crate::billing::plans::plan_terms::{PlanTerms, User};
+use crate::billing::spare::Spare;
 use crate::contract::balance::BalanceKey;
 use crate::contract::year::PoolYear;
 use crate::pricing::active::{Span, prorated};
@@ -145,7 +145,6 @@ pub struct ChargeContext<'a> {
     /// For prices whose pools last one.
     pub year: PoolYear,
     pub ladders: YearLadders<'a>,
-    pub memory: &'a FoldMemory,
 }
 
 /// What a payer's bill adds to the balance of a pool that outlives the cycle.
@@ -165,6 +164,27 @@ pub fn charge<'a>(
     selectors: &'a [TierSelector<'a>],
     counters: &'a [Counter<'a>],
 ) -> Result<UsageCharges<'a>, FoldError> {
+    charge_in(&mut StageMemory::default(), (catalogue, context), (used, selectors, counters))
+}
+
+/// The lists of the stage, kept between folds.
+#[derive(Default)]
+pub(in crate::billing) struct StageMemory {
+    groups: Spare<Group<'static, (PriceIndex, bool)>>,
+    left: Spare<i128>,
+    pub quantities: Spare<i128>,
+    pub charges: Spare<ChargePart>,
+    pub pools: Spare<SharedPool>,
+    /// Of earlier bills, with room for their keys and slices.
+    pub old_pools: Vec<SharedPool>,
+}
+
+/// The same as [`charge`].
+pub(in crate::billing) fn charge_in<'a>(
+    memory: &mut StageMemory,
+    (catalogue, context): (&'a Catalogue, &ChargeContext<'a>),
+    (used, selectors, counters): (&'a [PricedSeries<'a>], &'a [TierSelector<'a>], &'a [Counter<'a>]),
+) -> Result<UsageCharges<'a>, FoldError> {
     let (cycle, instants) = (context.calendar.period(context.cycle), context.calendar.instants(context.cycle));
     let mut stage = UsageStage {
         catalogue,
@@ -175,19 +195,24 @@ pub fn charge<'a>(
         measure: Measure { catalogue, cycle, counters },
         home: 0,
         reaching: None,
-        left: vec![0; used.len()],
+        left: memory.left.take(used.len()),
         lots: BTreeMap::new(),
-        quantities: Vec::new(),
+        quantities: memory.quantities.take(used.len()),
         bought: BTreeMap::new(),
         dropped: BTreeMap::new(),
-        charges: context.memory.charges.take(used.len() + used.len().min(32) + 2),
-        pools: Vec::new(),
+        charges: memory.charges.take(used.len() + used.len().min(32) + 2),
+        pools: memory.pools.take(0),
+        old_pools: std::mem::take(&mut memory.old_pools),
         draws: Vec::new(),
         taken_back: Vec::new(),
         grants_left: context.plans.grants.iter().map(|grant| grant.left(context.balances)).collect(),
     };
-    stage.run()?;
-    let UsageStage { charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
+    stage.left.resize(used.len(), 0);
+    let groups = stage.run(memory.groups.take(used.len().min(POOLS_SEARCHED_MAX)))?;
+    let UsageStage { charges, pools, quantities, dropped, draws, taken_back, grants_left, left, old_pools, .. } = stage;
+    memory.groups.put(groups);
+    memory.left.put(left);
+    memory.old_pools = old_pools;
     Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new(), grants_left })
 }
 
@@ -199,6 +224,12 @@ pub(in crate::billing) type Members = SmallVec<[usize; 4]>;
 
 /// The values that tell the pools of one price apart.
 pub(in crate::billing) type PoolKeys<'a> = SmallVec<[&'a str; 2]>;
+
+/// One pool of a price or of free units.
+type Group<'a, I> = (I, PoolKeys<'a>, Members);
+
+/// The pools of all prices. Usage below zero has pools of its own.
+type Ladders<'a> = Vec<Group<'a, (PriceIndex, bool)>>;
 
 pub(in crate::billing) struct UsageStage<'a> {
     pub(in crate::billing) catalogue: &'a Catalogue,
@@ -223,23 +254,27 @@ pub(in crate::billing) struct UsageStage<'a> {
     pub(in crate::billing) dropped: BTreeMap<usize, UnpricedReason>,
     pub(in crate::billing) charges: Vec<ChargePart>,
     pub(in crate::billing) pools: Vec<SharedPool>,
+    old_pools: Vec<SharedPool>,
     pub(in crate::billing) draws: Vec<Draw<'a>>,
     pub(in crate::billing) taken_back: Vec<TakenBack<'a>>,
     pub(in crate::billing) grants_left: Vec<Quantity>,
 }
 
 impl<'a> UsageStage<'a> {
-    fn run(&mut self) -> Result<(), FoldError> {
+    /// Fills `room` with the pools of all prices.
+    fn run(&mut self, room: Ladders<'a>) -> Result<Ladders<'a>, FoldError> {
         let catalogue = self.catalogue;
         let price_of = |used: &PricedSeries<'a>| [(catalogue.sku(used.sku).price, used.is_negative)];
-        let mut ladders = self.group(price_of, |(price, _)| &catalogue.price(price).split_by);
+        let mut ladders = self.group(room, price_of, |(price, _)| &catalogue.price(price).split_by);
         for ((price, _), _, members) in &mut ladders {
             self.drop_too_many(catalogue.price(*price), members);
             self.convert(catalogue.price(*price), members)?;
         }
         ladders.retain(|(_, _, members)| !members.is_empty());
-        self.quantities = self.left.clone();
-        self.bought.clone_from(&self.lots);
+        self.quantities.extend_from_slice(&self.left);
+        if !self.lots.is_empty() {
+            self.bought = self.lots.clone();
+        }
         self.cut_lots();
         if catalogue.has_free_pools() {
             self.free_pools()?;
@@ -248,16 +283,16 @@ impl<'a> UsageStage<'a> {
         for ((price, _), keys, members) in &ladders {
             self.apply_tiers(*price, keys, members)?;
         }
-        Ok(())
+        Ok(ladders)
     }
 
     /// The series that `of` puts under one id, split into pools. Sorted by id, then by the keys' values.
     fn group<I: Ord + Copy + Hash, Ids: IntoIterator<Item = I>>(
         &self,
+        mut groups: Vec<Group<'a, I>>,
         of: impl Fn(&PricedSeries<'a>) -> Ids,
         split_by: impl Fn(I) -> &'a SplitBy,
-    ) -> Vec<(I, PoolKeys<'a>, Members)> {
-        let mut groups: Vec<(I, PoolKeys<'a>, Members)> = Vec::with_capacity(self.used.len().min(POOLS_SEARCHED_MAX));
+    ) -> Vec<Group<'a, I>> {
         // Looked up, never iterated: the groups are sorted at the end.
         let (mut positions, hasher) = (HashTable::<usize>::new(), FixedState::default());
         let mut keys = PoolKeys::new();
@@ -289,6 +324,7 @@ impl<'a> UsageStage<'a> {
     }
 
     /// The values of a pool's keys for one series. A group lies within a payer, so its payer comes along.
+    #[inline(always)]
     fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut PoolKeys<'a>) {
         for key in &split_by.0 {
             match key {
@@ -320,7 +356,7 @@ impl<'a> UsageStage<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn owner_key(
         &self,
         account: &'a str,
@@ -345,7 +381,7 @@ impl<'a> UsageStage<'a> {
         let catalogue = self.catalogue;
         // In the order of the catalogue's pools; a series may draw from several, one after the other.
         let draws = |used: &PricedSeries<'a>| catalogue.sku(used.sku).pools.iter().copied();
-        for (id, keys, mut members) in self.group(draws, |id| &catalogue.pool(id).split_by) {
+        for (id, keys, mut members) in self.group(Vec::new(), draws, |id| &catalogue.pool(id).split_by) {
             let free = catalogue.pool(id);
             members.retain(|index| !self.dropped.contains_key(index));
             let source = Source::FreePool { pool: free.id.clone() };
@@ -482,8 +518,7 @@ impl<'a> UsageStage<'a> {
         members: &Members,
     ) -> Result<u32, FoldError> {
         let quantity = Quantity(self.sum_left(members)?);
-        let spare = self.context.memory.spare_pool();
-        let (mut named, mut slices) = spare.map(|own| (own.keys, own.slices)).unwrap_or_default();
+        let (mut named, mut slices) = self.old_pools.pop().map(|own| (own.keys, own.slices)).unwrap_or_default();
         slices.clear();
         named.truncate(keys.len());
         named.reserve_exact(keys.len() - named.len());
@@ -492,8 +527,10 @@ impl<'a> UsageStage<'a> {
             let (at, value) = values.next().expect("each key of a pool has a value");
             match named.get_mut(at) {
                 Some(own) => {
-                    own.0 = key.clone();
-                    value.clone_into(&mut own.1);
+                    own.0.clone_from(key);
+                    if !is_same_text(&own.1, value) {
+                        value.clone_into(&mut own.1);
+                    }
                 }
                 None => named.push((key.clone(), value.to_owned())),
             }

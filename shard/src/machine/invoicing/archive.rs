@@ -11,6 +11,7 @@ use super::fold_source::FoldCounter;
 use crate::base::formats;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::text::compare_texts;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::Status;
 use crate::machine::encoding::snapshot_rows;
@@ -141,15 +142,16 @@ pub(in crate::machine) fn archive(
 
 /// Puts the series of one account into the order of an archive.
 pub(in crate::machine) fn sort_series(series: &mut [wire_state::ArchivedSeries]) {
-    fn texts(series: &wire_state::ArchivedSeries) -> impl Iterator<Item = impl Iterator<Item = u8>> {
-        let names = series.dimensions.iter().flat_map(|own| {
-            [&own.service, &own.usage_type, &own.operation, &own.region].into_iter().chain(&own.attributes)
-        });
-        names.map(|name| name.bytes())
+    fn texts(series: &wire_state::ArchivedSeries) -> Option<([&str; 4], &[String])> {
+        let own = series.dimensions.as_ref()?;
+        Some(([&own.service, &own.usage_type, &own.operation, &own.region], &own.attributes))
     }
-    series.sort_by(|one, other| {
-        let different = texts(one).zip(texts(other)).map(|(one, other)| one.cmp(other)).find(|order| order.is_ne());
-        different.unwrap_or_else(|| texts(one).count().cmp(&texts(other).count()))
+    series.sort_by(|one, other| match texts(one).zip(texts(other)) {
+        Some(((names, attributes), (its, its_attributes))) => {
+            let different = names.iter().zip(its).map(|(one, other)| compare_texts(one, other)).find(|own| own.is_ne());
+            different.unwrap_or_else(|| attributes.cmp(its_attributes))
+        }
+        None => one.dimensions.is_some().cmp(&other.dimensions.is_some()),
     });
 }
 

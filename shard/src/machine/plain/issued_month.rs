@@ -22,6 +22,7 @@ use crate::billing::body::codec::{body_hash, decode};
 use crate::billing::body::overview::Overview;
 use crate::billing::invoicing::cycle::{BillingRun, Cycles, IssuedBill};
 use crate::billing::invoicing::kind::Kind;
+use crate::billing::prepared::CounterOrder;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage, PlainPage};
 use crate::machine::invoicing::archive::read_series;
@@ -215,6 +216,8 @@ impl ClosedRow {
     fn fold(&self, blobs: &dyn Blobs, writers: &mut PlainWriters) -> Option<BillBody> {
         let catalogue = blobs.catalogue(&self.cut().catalogue_hash)?;
         let counters = read_series(self.series.iter(), &catalogue).ok()?;
-        unless_failed(|| writers.rater.bills((&self.plain, &catalogue), &counters, None, blobs)).ok()??.pop()
+        unless_failed(|| writers.rater.bills((&self.plain, &catalogue), (&counters, CounterOrder::Sorted), None, blobs))
+            .ok()??
+            .pop()
     }
 }

@@ -27,6 +27,7 @@ use crate::billing::invoicing::cycle::{
     BillHash, BillingRun, CycleBills, Inputs, IssuedBill, OffCycleBills, Phase, Posting, bill_hash,
 };
 use crate::billing::invoicing::kind::Cause;
+use crate::billing::prepared::CounterOrder;
 use crate::machine::command::{PlainCorrection, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
@@ -92,7 +93,7 @@ impl ClosedRow {
         let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
         let late = data.late_of(data.series_with_late_cells(plain, cycle), cycle);
         let (on_time, counters) = read_without_and_with(&self.series, &late, &catalogue).map_err(unreadable)?;
-        let mut earlier = writers.rater.bills((&self.plain, &catalogue), &on_time, None, blobs)?;
+        let earlier = writers.rater.bills((&self.plain, &catalogue), (&on_time, CounterOrder::Sorted), None, blobs)?;
 
         // The difference is only right if it is taken from the bill that was issued.
         if earlier.len() > 1 || earlier.first().map(|body| body_hash(writers.encoder.encode(body))) != self.body {
@@ -108,8 +109,9 @@ impl ClosedRow {
         let drawn_later = row.drawn_later(&row.cycles, cycle);
 
         let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles: &row.cycles, drawn_later };
-        let bodies = writers.rater.bills((&self.plain, &catalogue), &counters, Some(basis), blobs)?;
-        earlier.iter_mut().for_each(|body| writers.rater.memory.recycle(body));
+        let bodies =
+            writers.rater.bills((&self.plain, &catalogue), (&counters, CounterOrder::Sorted), Some(basis), blobs)?;
+        writers.rater.memory.recycle(earlier);
         let (body, postings) = (bodies.first(), postings(&bodies));
         let changes_later_cycles =
             postings.iter().any(is_climbed) || !row.cycles.dependents(cycle, &postings).is_empty();
@@ -126,6 +128,7 @@ impl ClosedRow {
             inputs: Inputs::clone(&row.cycles.cut[0].inputs),
             not_before: self.body.map_or(Timestamp::FIRST, |_| Timestamp(self.issued_at.0.saturating_add(1))),
         };
+        writers.rater.memory.recycle(bodies);
         Ok(Some((correction, bytes)))
     }
 }

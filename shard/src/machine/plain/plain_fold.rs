@@ -130,7 +130,7 @@ impl SlotFold<'_> {
         let catalogue = self.catalogue.as_deref().ok_or(NoSource::BlobMissing(hash))?;
 
         let folded = self.writers.close((self.view, self.data, self.blobs), plain, catalogue)?;
-        let Some((mut bodies, is_stored)) = folded else { return Ok(None) };
+        let Some((bodies, is_stored)) = folded else { return Ok(None) };
         let encoder = &mut self.writers.encoder;
         let (body, postings) = (bodies.first(), postings(&bodies));
         let fits = posting_bytes(&postings) <= POSTING_BYTES_MAX && plain.packed_carried().len() <= CARRIED_BYTES_MAX;
@@ -147,7 +147,7 @@ impl SlotFold<'_> {
             let hash = *bill.archive.insert(*blake3::hash(&archive).as_bytes());
             self.result.contents.extend(bill.body.zip(bytes.map(<[u8]>::to_vec)).into_iter().chain([(hash, archive)]));
         }
-        bodies.iter_mut().for_each(|body| self.writers.rater.memory.recycle(body));
+        self.writers.rater.memory.recycle(bodies);
         Ok(Some(bill))
     }
 }

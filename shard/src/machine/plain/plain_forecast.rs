@@ -14,6 +14,7 @@ use crate::base::hash::Hash;
 use crate::base::time::CycleId;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::decode;
+use crate::billing::prepared::CounterOrder;
 use crate::machine::encoding::wire_state::ArchivedSeries;
 use crate::machine::invoicing::archive::read_series;
 use crate::machine::query::View;
@@ -77,7 +78,10 @@ impl Forecaster<'_> {
     /// The bills of the whole month under a catalogue.
     pub fn price(&mut self, month: &UnpricedMonth, catalogue: &Catalogue) -> Option<Vec<BillBody>> {
         let counters = read_series(month.series.iter(), catalogue).ok()?;
-        unless_failed(|| self.writers.rater.bills((&month.plain, catalogue), &counters, None, self.blobs)).ok()?
+        unless_failed(|| {
+            self.writers.rater.bills((&month.plain, catalogue), (&counters, CounterOrder::Sorted), None, self.blobs)
+        })
+        .ok()?
     }
 
     /// The customer as it will be when `cycle` is cut. The bills of its closes until then are added to `bills`.

@@ -74,7 +74,8 @@ impl<'a> Issuer<'a> {
         let before = self.live.data.roots[number].plain().expect("only plain customers are issued here").clone();
         let (listed, payment_days) = self.terms_of(&before);
         let currency = bill.currency().unwrap_or(listed);
-        let mut after = PlainRoot { until: before.until.next(), cut: None, ..before.clone() };
+        let (name, profile, extras) = (before.name.clone(), before.profile.clone(), before.extras.clone());
+        let mut after = PlainRoot { name, profile, extras, until: before.until.next(), cut: None, ..before };
         if let Some(body) = bill.body {
             add_to_chain(&mut after, (body, currency), now);
             let (root, payable, reverses) =

@@ -4,6 +4,7 @@
 //!
 //! Some bills are stored beside the page like any other, and their rows name an archive instead of counters.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
@@ -23,6 +24,7 @@ use crate::base::time::Timestamp;
 use crate::billing::body::bill::postings;
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Posting};
+use crate::billing::prepared::CounterOrder;
 use crate::machine::command::{PlainBill, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::snapshot_rows::{cell_to_wire, dimensions_to_wire, observation_to_wire};
@@ -90,10 +92,10 @@ impl RowWriter {
     fn add_series(&mut self, data: &SlotData, series: u32, plain: &PlainRoot, is_general: bool) {
         let (row, ordinal) = (&mut self.row, plain.until.ordinal());
         self.cells.clear();
-        self.cells.extend(data.cells(series, ordinal));
-        let join = data.meter_of(series).join();
-        let observations = join.map(|join| data.observations_of(series, ordinal, join)).unwrap_or_default();
-        if self.cells.is_empty() && observations.is_empty() {
+        data.cells(series, ordinal).for_each(|cell| self.cells.push(cell));
+        let observations = data.meter_of(series).join().map(|join| data.observations_of(series, ordinal, join));
+        let observations = observations.filter(|all| !all.is_empty());
+        if self.cells.is_empty() && observations.is_none() {
             return;
         }
 
@@ -105,7 +107,7 @@ impl RowWriter {
             self.page.metrics.push(own);
             self.page.metrics.len() as u32 - 1
         });
-        if let ([(None, sum)], true) = (&self.cells[..], observations.is_empty()) {
+        if let ([(None, sum)], None) = (&self.cells[..], &observations) {
             row.number(metric << u32::from(is_general));
             row.signed(sum.value);
             return row.number(sum.records);
@@ -117,8 +119,8 @@ impl RowWriter {
             row.signed(cell.value);
             row.number(cell.records);
         }
-        row.number(observations.len() as u64);
-        for (at, own) in &observations {
+        row.number(observations.as_ref().map_or(0, BTreeMap::len) as u64);
+        for (at, own) in observations.iter().flatten() {
             row.bytes(&observation_to_wire(&ObservationKey { number: 0, cycle: 0, at: *at }, own).encode_to_vec());
         }
     }
@@ -313,7 +315,8 @@ impl ClosedRow {
             let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
             let body = if self.is_folded_again() {
                 let counters = read_series(self.series.iter(), &catalogue).map_err(unreadable)?;
-                let bodies = Rater::default().bills((plain, &catalogue), &counters, None, blobs)?;
+                let bodies =
+                    Rater::default().bills((plain, &catalogue), (&counters, CounterOrder::Sorted), None, blobs)?;
                 posted = postings(&bodies);
                 bodies.first().map(encode)
             } else {

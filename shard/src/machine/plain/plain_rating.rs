@@ -19,7 +19,7 @@ use crate::billing::input::FoldInput;
 use crate::billing::invoicing::cycle::{CarryForward, Cycles};
 use crate::billing::invoicing::difference::{after, further_with_hashes, is_issued};
 use crate::billing::invoicing::kind::Kind;
-use crate::billing::prepared::PreparedTerms;
+use crate::billing::prepared::{CounterOrder, PreparedTerms};
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ANY_CUSTOMER;
 use crate::contract::standard::StartDates;
@@ -67,7 +67,7 @@ impl Rater {
     pub fn bills(
         &mut self,
         (plain, catalogue): (&PlainRoot, &Catalogue),
-        counters: &[FoldCounter],
+        (counters, order): (&[FoldCounter], CounterOrder),
         basis: Option<CorrectionBasis<'_>>,
         blobs: &dyn Blobs,
     ) -> Result<Vec<BillBody>, NoSource> {
@@ -89,13 +89,15 @@ impl Rater {
             None => unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain)?, catalogue, cycle)),
         };
 
+        let mut borrowed = self.memory.input.take(counters.len());
+        borrowed.extend(counters.iter().map(FoldCounter::borrowed));
         let input = FoldInput {
             hierarchy: &terms.hierarchy,
             cycle,
             machine: cut.machine,
             catalogue,
             contract: terms.contract.as_ref(),
-            counters: counters.iter().map(FoldCounter::borrowed).collect(),
+            counters: borrowed,
             balances,
             drawn_later,
             year_terms: &year_terms,
@@ -109,8 +111,9 @@ impl Rater {
         let (earlier, hash) = earlier.map_or((&[][..], [0; 32]), |(body, hash)| (std::slice::from_ref(body), hash));
         let input = after(input, earlier);
         let bodies = terms
-            .fold(&input, &self.memory)
+            .fold((&input, order), &mut self.memory)
             .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)));
+        self.memory.input.put(input.counters);
         let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         bodies.retain(is_issued);
         Ok(bodies)

@@ -8,10 +8,12 @@ use super::plain_root::{PlainRoot, Profile, Profiles};
 use super::v1;
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::Encoder;
+use crate::billing::prepared::CounterOrder;
 use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData};
 use crate::pricing::catalogue::Catalogue;
+use crate::usage::series::Dimensions;
 
 /// A customer with more counters and observations gets a stored body and archive. A row is written while its shard
 /// waits, and is on disk twice.
@@ -28,8 +30,10 @@ pub struct PlainWriters {
     /// Of the current customer; kept for their memory.
     series: Vec<(u32, u32)>,
     counters: Vec<FoldCounter>,
-    /// The position of each of the slot's metrics in the order of a bill. The fold sorts counters in any case, but
-    /// comparing names costs more than comparing these.
+    /// Of the customer before. Most have the same, and counting a reference is slow.
+    dimensions: Vec<Arc<Dimensions>>,
+    /// The position of each of the slot's metrics in the order of a bill. Comparing these costs less than comparing
+    /// names.
     ranks: Vec<u32>,
     pub(super) profiles: Profiles,
     /// The profiles of rows that were read lately. `profiles` would drop them, since no customer holds them.
@@ -45,7 +49,8 @@ impl PlainWriters {
         let mut order = Vec::from_iter(0..count);
         order.sort_unstable_by_key(|metric| &metrics[*metric].dimensions);
         self.ranks.resize(count, 0);
-        order.into_iter().zip(0..).for_each(|(metric, rank)| self.ranks[metric] = rank);
+        let alike = order.chunk_by(|one, next| metrics[*one].dimensions == metrics[*next].dimensions);
+        alike.zip(0..).for_each(|(same, rank)| same.iter().for_each(|metric| self.ranks[*metric] = rank));
     }
 
     /// The bodies of a customer's cut cycle, and whether they have to be stored. `None` where the fold fails.
@@ -64,10 +69,16 @@ impl PlainWriters {
         self.series.clear();
         self.series.extend(data.series_of_plain(plain).map(|series| (rank(series).unwrap_or(0), series)));
         self.series.sort_unstable_by_key(|(rank, _)| *rank);
-        self.counters.clear();
-        data.add_counters(self.series.iter().map(|(_, series)| *series), (plain.until, catalogue), &mut self.counters);
+        let is_sorted = self.series.is_sorted_by(|one, next| one.0 < next.0);
+        let order = if is_sorted { CounterOrder::Sorted } else { CounterOrder::Any };
+
+        self.dimensions.clear();
+        self.dimensions.extend(self.counters.drain(..).rev().map(|counter| counter.series.dimensions));
+        let series = self.series.iter().map(|(_, series)| *series);
+        data.add_counters(series, (plain.until, catalogue), (&mut self.counters, &mut self.dimensions));
         let size: usize = self.counters.iter().map(|own| 1 + own.observations.len()).sum();
-        Ok(Some((self.rater.bills((plain, catalogue), &self.counters, None, blobs)?, size > ROW_COUNTERS_MAX)))
+        let bodies = self.rater.bills((plain, catalogue), (&self.counters, order), None, blobs)?;
+        Ok(Some((bodies, size > ROW_COUNTERS_MAX)))
     }
 }
 

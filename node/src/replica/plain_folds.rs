@@ -223,18 +223,18 @@ fn fold_all(
     slots: &[Slot],
     writers: &mut PlainWriters,
 ) -> io::Result<Result<Vec<PlainBills>, NoSource>> {
+    // The writer of machine version 1 is not believed again if it was wrong once.
+    let counts = &resources.counts;
+    let double = if counts.writer_differences.get() == 0 { DoubleFold::Drawn } else { DoubleFold::All };
+    let pages = |id: &ContentId| resources.bills.get(id).ok().flatten().map(Vec::from);
+    let folds = match view.fold_plain_slots(slots, (resources.catalogues.as_ref(), &pages), double, writers) {
+        Ok(folds) => folds,
+        Err(missing) => return Ok(Err(missing)),
+    };
+
     let (mut all, mut contents) = (Vec::new(), Vec::new());
-    for &slot in slots {
+    for (&slot, fold) in slots.iter().zip(folds) {
         let (cycle, _) = view.slot(slot).and_then(|data| data.roots.plain_cut()).expect("a job has slots with a cut");
-        // The writer of machine version 1 is not believed again if it was wrong once.
-        let counts = &resources.counts;
-        let double = if counts.writer_differences.get() == 0 { DoubleFold::Drawn } else { DoubleFold::All };
-        let pages = |id: &ContentId| resources.bills.get(id).ok().flatten().map(Vec::from);
-        let fold =
-            match view.fold_plain_with_corrections(slot, (resources.catalogues.as_ref(), &pages), double, writers) {
-                Ok(fold) => fold,
-                Err(missing) => return Ok(Err(missing)),
-            };
         counts.double_folds.inc_by(fold.compared);
         counts.writer_differences.inc_by(fold.differences.len() as u64);
         if let Some(example) = fold.differences.first() {

@@ -272,7 +272,12 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     pub fn get(&self, slot: Slot, hash: &Hash) -> io::Result<Option<Bytes>> {
-        self.read(&self.index_of(slot, filter_of([hash]))?, hash).inspect_err(|error| {
+        // The first pack that may have it nearly always does, so the blocks of its other copies are not read.
+        let packs = self.packs_of(slot, filter_of([hash]));
+        if let Ok(Some(bytes)) = self.read(&self.extents(&packs[..packs.len().min(1)])?, hash) {
+            return Ok(Some(bytes));
+        }
+        self.read(&self.extents(&packs)?, hash).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
                 self.lost.write().insert((slot, *hash));
             }
@@ -286,8 +291,12 @@ impl PackStore {
 
     /// The same for the packs that may have any of some contents.
     fn index_of(&self, slot: Slot, filter: u64) -> io::Result<Vec<Extent>> {
+        self.extents(&self.packs_of(slot, filter))
+    }
+
+    fn extents(&self, packs: &[Pack]) -> io::Result<Vec<Extent>> {
         let mut index = Vec::new();
-        for pack in self.packs_of(slot, filter) {
+        for pack in packs {
             let mut begin = pack.begin;
             for (hash, length) in self.block(pack.block)?.into_iter().flat_map(|block| block.rows) {
                 index.push(Extent { hash, begin, length });

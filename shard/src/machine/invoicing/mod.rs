@@ -7,6 +7,7 @@ pub mod cycles;
 pub mod due;
 pub mod fold_source;
 pub mod history;
+pub(super) mod known_dimensions;
 mod later_draws;
 pub(super) mod timetable;
 

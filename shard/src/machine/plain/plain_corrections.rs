@@ -12,7 +12,7 @@ use prost::Message as _;
 use super::fold_result::{POSTING_BYTES_MAX, posting_bytes};
 use super::plain_page::{ClosedRow, unreadable};
 use super::plain_rating::CorrectionBasis;
-use super::plain_root::{PLAIN_RECORD, PlainRoot};
+use super::plain_root::{GENERAL_MACHINE, PLAIN_RECORD, PlainRoot, STANDARD_VERSION};
 use super::plain_writers::PlainWriters;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
@@ -21,7 +21,7 @@ use crate::base::packed::Pack as _;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::is_climbed;
-use crate::billing::body::bill::postings;
+use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::body_hash;
 use crate::billing::invoicing::cycle::{
     BillHash, BillingRun, CycleBills, Inputs, IssuedBill, OffCycleBills, Phase, Posting, bill_hash,
@@ -36,12 +36,13 @@ use crate::machine::invoicing::archive::{archive, read_without_and_with, with_la
 use crate::machine::invoicing::contents::{ContentId, PageReader};
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::invoicing::history::read_record;
-use crate::machine::state::{Blobs, SlotData};
+use crate::machine::state::{Blobs, RootRow, SlotData};
 
 impl PlainRoot {
     /// Whether the cycle before its cut one has late usage, and is nothing but a row.
     pub(super) fn can_be_corrected_in_bulk(&self) -> bool {
-        self.late_due() > 0 && !self.has_own_terms() && self.carried().latest == PLAIN_RECORD
+        let is_general = || self.cut.as_ref().is_some_and(|cut| cut.machine >= GENERAL_MACHINE);
+        self.late_due() > 0 && is_general() && !self.has_own_terms() && self.carried().latest == PLAIN_RECORD
     }
 }
 
@@ -76,7 +77,7 @@ impl ClosedRows {
     }
 
     pub fn of(&self, plain: &PlainRoot) -> Option<&ClosedRow> {
-        (plain.late_due() > 0).then(|| self.0.get(&plain.name)).flatten()
+        self.0.get(&plain.name)
     }
 }
 
@@ -92,7 +93,9 @@ impl ClosedRow {
         let (cycle, cut) = (self.plain.until, self.cut());
         let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
         let late = data.late_of(data.series_with_late_cells(plain, cycle), cycle);
-        let (on_time, counters) = read_without_and_with(&self.series, &late, &catalogue).map_err(unreadable)?;
+        let (on_time, counters) =
+            read_without_and_with((&self.series, &late), &catalogue, &mut writers.known_dimensions)
+                .map_err(unreadable)?;
         let earlier = writers.rater.bills((&self.plain, &catalogue), (&on_time, CounterOrder::Sorted), None, blobs)?;
 
         // The difference is only right if it is taken from the bill that was issued.
@@ -100,21 +103,23 @@ impl ClosedRow {
             return Ok(None);
         }
 
-        // A billing run would find both cycles in memory, and ask them what later bills have drawn.
-        let mut row = plain.row();
-        let cycles = Arc::make_mut(&mut row.cycles);
-        let later = CycleBills { cycle: plain.until, bills: &[], postings: close, archive: PLAIN_RECORD };
-        cycles.billed(&later, cut.at)?;
-        cycles.recall(self.record(&postings(&earlier), PLAIN_RECORD)?);
-        let drawn_later = row.drawn_later(&row.cycles, cycle);
+        let history = self.history((plain, close), &earlier)?;
+        let (cycles, drawn_later) = match &history {
+            Some(row) => (Some(&*row.cycles), row.drawn_later(&row.cycles, cycle)),
+            None => (None, BTreeMap::new()),
+        };
+        let inputs = match cycles {
+            Some(cycles) => Inputs::clone(&cycles.cut[0].inputs),
+            None => cut.inputs(earlier[0].contract.as_ref().map(|own| (STANDARD_VERSION, own.hash))),
+        };
 
-        let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles: &row.cycles, drawn_later };
+        let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles, drawn_later };
         let bodies =
             writers.rater.bills((&self.plain, &catalogue), (&counters, CounterOrder::Sorted), Some(basis), blobs)?;
         writers.rater.memory.recycle(earlier);
         let (body, postings) = (bodies.first(), postings(&bodies));
         let changes_later_cycles =
-            postings.iter().any(is_climbed) || !row.cycles.dependents(cycle, &postings).is_empty();
+            postings.iter().any(is_climbed) || cycles.is_some_and(|own| !own.dependents(cycle, &postings).is_empty());
         let fits = posting_bytes(&postings) + posting_bytes(close) <= POSTING_BYTES_MAX;
         if changes_later_cycles || !fits || bodies.len() > 1 {
             return Ok(None);
@@ -125,11 +130,32 @@ impl ClosedRow {
             payable: body.map_or(Money::ZERO, |body| body.payable),
             currency: body.map_or(catalogue.currency, |body| body.currency),
             postings,
-            inputs: Inputs::clone(&row.cycles.cut[0].inputs),
+            inputs,
             not_before: self.body.map_or(Timestamp::FIRST, |_| Timestamp(self.issued_at.0.saturating_add(1))),
         };
         writers.rater.memory.recycle(bodies);
         Ok(Some((correction, bytes)))
+    }
+
+    /// The customer as a billing run would find it, with this cycle and the next in memory. `None` if those would say
+    /// nothing but what its `earlier` bill does, since it has no balances.
+    fn history(
+        &self,
+        (plain, close): (&PlainRoot, &[Posting]),
+        earlier: &[BillBody],
+    ) -> Result<Option<RootRow>, Refusal> {
+        let carried = [plain, &self.plain].map(PlainRoot::packed_carried);
+        let has_none =
+            |bill: &BillBody| bill.balances.is_empty() && close.is_empty() && carried.iter().all(|own| own.is_empty());
+        if earlier.first().is_some_and(has_none) {
+            return Ok(None);
+        }
+        let mut row = plain.row();
+        let cycles = Arc::make_mut(&mut row.cycles);
+        let later = CycleBills { cycle: plain.until, bills: &[], postings: close, archive: PLAIN_RECORD };
+        cycles.billed(&later, self.cut().at)?;
+        cycles.recall(self.record(&postings(earlier), PLAIN_RECORD)?);
+        Ok(Some(row))
     }
 }
 

@@ -75,35 +75,78 @@ impl View {
         double: DoubleFold,
         writers: &mut PlainWriters,
     ) -> Result<PlainFold, NoSource> {
-        let cut = self.slot(slot).and_then(|data| Some((data, data.roots.plain_cut()?)));
-        let Some((data, (cycle, _))) = cut else { return Ok(PlainFold::default()) };
+        Ok(self.fold_plain_slots(&[slot], (blobs, pages), double, writers)?.swap_remove(0))
+    }
+
+    /// The same for several slots. Each step is done for all of them before the next: few customers of a slot have a
+    /// correction, and code that runs so seldom is no longer in the processor's cache.
+    ///
+    /// # Errors
+    /// A catalogue is not here.
+    pub fn fold_plain_slots(
+        &self,
+        slots: &[Slot],
+        (blobs, pages): (&dyn Blobs, PageReader<'_>),
+        double: DoubleFold,
+        writers: &mut PlainWriters,
+    ) -> Result<Vec<PlainFold>, NoSource> {
+        let (mut folds, mut late) = (Vec::with_capacity(slots.len()), Vec::new());
+        for slot in slots {
+            let cut = self.slot(*slot).and_then(|data| Some((&**data, data.roots.plain_cut()?.0)));
+            let Some((data, cycle)) = cut else {
+                folds.push(PlainFold::default());
+                continue;
+            };
+            let fold = self.close_slot((data, cycle), (blobs, double), writers)?;
+            let customers = fold.bills.iter().filter_map(|bill| data.roots[bill.number].plain()).zip(0..);
+            let customers: Vec<_> = customers.filter(|(plain, _)| plain.can_be_corrected_in_bulk()).collect();
+            late.extend((!customers.is_empty()).then_some((folds.len(), data, cycle.previous(), customers)));
+            folds.push(fold);
+        }
+
+        let rows =
+            late.iter().map(|(_, data, cycle, all)| ClosedRows::read(data, *cycle, all.iter().map(|own| own.0), pages));
+        for (rows, (at, data, _, customers)) in Vec::from_iter(rows).into_iter().zip(late) {
+            let PlainFold { bills, corrections, .. } = &mut folds[at];
+            for (plain, position) in customers {
+                let (Some(row), bill): (_, &mut PlainBill) = (rows.of(plain), &mut bills[position]) else { continue };
+                let correct = || row.correct((data, blobs), (plain, bill.postings()), writers);
+                if let Some(Some((correction, body))) = unless_failed(correct)? {
+                    corrections.extend(correction.body.zip(body));
+                    Arc::make_mut(bill.details.get_or_insert_default()).correction = Some(correction);
+                }
+            }
+        }
+        Ok(folds)
+    }
+
+    fn close_slot(
+        &self,
+        (data, cycle): (&SlotData, CycleId),
+        (blobs, double): (&dyn Blobs, DoubleFold),
+        writers: &mut PlainWriters,
+    ) -> Result<PlainFold, NoSource> {
         data.touch_plain(cycle);
         let takes = |plain: &PlainRoot| plain.cut.is_some() && plain.series <= PLAIN_SERIES_MAX;
-        let customers: Vec<(u32, &PlainRoot)> = data.roots.plain().filter(|(_, plain)| takes(plain)).collect();
+        let mut customers: Vec<(u32, &PlainRoot)> = data.roots.plain().filter(|(_, plain)| takes(plain)).collect();
         if customers.first().and_then(|(_, plain)| plain.cut.as_ref()).is_some_and(|cut| cut.machine < GENERAL_MACHINE)
         {
             return v1::fold(self, data, &customers, (blobs, double), &mut writers.v1);
         }
 
-        let late = customers.iter().map(|(_, plain)| *plain).filter(|plain| plain.can_be_corrected_in_bulk());
-        let closed = ClosedRows::read(data, cycle.previous(), late, pages);
+        // Customers on the same terms take the same way through the fold.
+        customers.sort_unstable_by_key(|(number, plain)| {
+            (plain.profile.hash.first_chunk().copied().map(u32::from_le_bytes), *number)
+        });
         writers.begin_slot(data);
         let mut fold = SlotFold { view: self, data, blobs, writers, catalogue: None, result: PlainFold::default() };
         fold.result.bills.reserve_exact(customers.len());
         for (number, plain) in customers {
             // Each bill begins anew, so a panic leaves nothing behind for the next one.
-            if let Some(Some(mut bill)) = unless_failed(|| fold.close(number, plain))? {
-                let close = (plain, bill.postings());
-                if let Some(row) = closed.of(plain)
-                    && let Some(Some((correction, body))) =
-                        unless_failed(|| row.correct((data, blobs), close, fold.writers))?
-                {
-                    fold.result.corrections.extend(correction.body.zip(body));
-                    Arc::make_mut(bill.details.get_or_insert_default()).correction = Some(correction);
-                }
-                fold.result.bills.push(bill);
-            }
+            let bill = unless_failed(|| fold.close(number, plain))?;
+            fold.result.bills.extend(bill.flatten());
         }
+        fold.result.bills.sort_unstable_by_key(|bill| bill.number);
         Ok(fold.result)
     }
 }

@@ -37,6 +37,8 @@ pub(super) struct Issuer<'a> {
     correction_bills: Vec<NewBills>,
     /// The catalogue version of the customer before, with its currency and its days to pay.
     terms: Option<(Hash, Currency, u32)>,
+    /// Packed balances that a bill without postings has left as they were. Many customers have the same.
+    unchanged: Box<[u8]>,
 }
 
 impl<'a> Issuer<'a> {
@@ -59,6 +61,7 @@ impl<'a> Issuer<'a> {
             corrections,
             correction_bills,
             terms: None,
+            unchanged: Box::default(),
         }
     }
 
@@ -86,9 +89,13 @@ impl<'a> Issuer<'a> {
 
         let correction = bill.correction().filter(|_| before.late_due() > 0);
         let corrected = correction.and_then(|own| self.correct((number, &mut after), own));
-        if before.extras.is_some() || !bill.postings().is_empty() {
+        let posts_nothing = bill.postings().is_empty() && before.late_due() == 0;
+        if !posts_nothing || before.extras.is_some() && *before.packed_carried() != *self.unchanged {
             let corrected = corrected.as_ref().zip(correction).map(|(issued, own)| (issued.hash, &own.postings[..]));
             carry_forward((&before, &mut after), bill.postings(), corrected, now);
+            if posts_nothing && before.packed_carried() == after.packed_carried() {
+                self.unchanged = before.packed_carried().into();
+            }
         }
         self.page.add((&self.live.data, &before), (bill, listed), corrected.as_ref());
         self.live.data.roots.change_plain(number, |plain| *plain = after);

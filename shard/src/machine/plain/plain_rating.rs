@@ -39,7 +39,11 @@ type TermsKey = (Hash, CycleId, Hash, CycleId, u8);
 pub(super) struct Rater {
     shared: TermsCache,
     pub memory: FoldMemory,
+    /// The packed balances of the customer before, and what they say. Many are alike, such as a credit that is used up.
+    latest_balances: Option<(Box<[u8]>, Balances)>,
 }
+
+type Balances = BTreeMap<BalanceKey, Money>;
 
 #[derive(Default)]
 struct TermsCache {
@@ -54,9 +58,9 @@ struct TermsCache {
 pub(super) struct CorrectionBasis<'a> {
     /// The bill of the close with the hash of its body, unless the close issued none.
     pub earlier: Option<(&'a BillBody, Hash)>,
-    /// The customer's cycles, with the corrected one and all later ones in memory.
-    pub cycles: &'a Cycles,
-    pub drawn_later: BTreeMap<BalanceKey, Money>,
+    /// The customer's cycles, with the corrected one and all later ones in memory. `None` if it has no balances.
+    pub cycles: Option<&'a Cycles>,
+    pub drawn_later: Balances,
 }
 
 impl Rater {
@@ -73,15 +77,27 @@ impl Rater {
     ) -> Result<Vec<BillBody>, NoSource> {
         let (cycle, cut) = (plain.until, plain.cut.as_ref().expect("a fold takes customers that are cut"));
         let kind = if basis.is_some() { Kind::Correction } else { Kind::Anniversary };
+        let mut packed = None;
         let (earlier, balances, drawn_later, year_terms) = match basis {
-            Some(CorrectionBasis { earlier, cycles, drawn_later }) => {
+            Some(CorrectionBasis { earlier, cycles: Some(cycles), drawn_later }) => {
                 (earlier, cycles.balances_before(cycle), drawn_later, year_terms(cycles, cycle, blobs)?)
             }
-            None => {
-                let CarryForward { balances, ladder_postings, .. } = plain.carried();
-                let terms = (!ladder_postings.is_empty()).then(|| year_terms(&plain.cycles(), cycle, blobs));
-                (None, balances, BTreeMap::new(), terms.transpose()?.unwrap_or_default())
+            Some(CorrectionBasis { earlier, cycles: None, drawn_later }) => {
+                (earlier, Balances::new(), drawn_later, Vec::new())
             }
+            None if plain.packed_carried().is_empty() => Default::default(),
+            None => match self.latest_balances.take().filter(|(known, _)| **known == *plain.packed_carried()) {
+                Some((known, balances)) => {
+                    packed = Some(known);
+                    (None, balances, Balances::new(), Vec::new())
+                }
+                None => {
+                    let CarryForward { balances, ladder_postings, .. } = plain.carried();
+                    packed = ladder_postings.is_empty().then(|| plain.packed_carried().into());
+                    let terms = packed.is_none().then(|| year_terms(&plain.cycles(), cycle, blobs));
+                    (None, balances, Balances::new(), terms.transpose()?.unwrap_or_default())
+                }
+            },
         };
         let mut unshared = None;
         let terms = match self.shared.of(plain, catalogue)? {
@@ -114,6 +130,9 @@ impl Rater {
             .fold((&input, order), &mut self.memory)
             .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)));
         self.memory.input.put(input.counters);
+        if let Some(packed) = packed {
+            self.latest_balances = Some((packed, input.balances));
+        }
         let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         bodies.retain(is_issued);
         Ok(bodies)

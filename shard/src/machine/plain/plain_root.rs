@@ -22,6 +22,9 @@ use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DO
 /// From this machine version on, the general fold closes plain customers, and they can have [`PlainExtras`].
 pub const GENERAL_MACHINE: u32 = 2;
 
+/// The version number of a customer's standard contract.
+pub(super) const STANDARD_VERSION: u32 = 1;
+
 /// The terms that plain customers share.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Profile {
@@ -80,6 +83,14 @@ pub struct PlainCut {
     pub machine: u32,
     pub catalogue_version: u64,
     pub catalogue_hash: Hash,
+}
+
+impl PlainCut {
+    /// The versions of a customer with that version and hash of a contract.
+    pub(super) fn inputs(&self, contract: Option<(u32, Hash)>) -> Inputs {
+        let PlainCut { catalogue_version, catalogue_hash, machine, .. } = *self;
+        Inputs { catalogue_version, catalogue_hash, contract, machine }
+    }
 }
 
 /// One plain customer.
@@ -179,7 +190,7 @@ impl PlainRoot {
         let standard = self.profile.contract.as_ref()?;
         let document = standard.filled(&self.name, self.since());
         Some(ContractVersion {
-            version: 1,
+            version: STANDARD_VERSION,
             hash: *blake3::hash(&document).as_bytes(),
             effective: self.first,
             until: standard.until,
@@ -239,12 +250,7 @@ impl PlainRoot {
             index: cut.index,
             at: cut.at,
             ended_grace: cut.at.0 < cycle.end().0.saturating_add(self.profile.grace.nanoseconds()),
-            inputs: Arc::new(Inputs {
-                catalogue_version: cut.catalogue_version,
-                catalogue_hash: cut.catalogue_hash,
-                contract: contract.map(|own| (own.version, own.hash)),
-                machine: cut.machine,
-            }),
+            inputs: Arc::new(cut.inputs(contract.map(|own| (own.version, own.hash)))),
             postings: Vec::new(),
             phase: Phase::Closing,
             late_archives: Vec::new(),

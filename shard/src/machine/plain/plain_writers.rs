@@ -10,6 +10,7 @@ use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::Encoder;
 use crate::billing::prepared::CounterOrder;
 use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
+use crate::machine::invoicing::known_dimensions::KnownDimensions;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData};
 use crate::pricing::catalogue::Catalogue;
@@ -35,6 +36,8 @@ pub struct PlainWriters {
     /// The position of each of the slot's metrics in the order of a bill. Comparing these costs less than comparing
     /// names.
     ranks: Vec<u32>,
+    /// Of the rows that were corrected.
+    pub(super) known_dimensions: KnownDimensions,
     pub(super) profiles: Profiles,
     /// The profiles of rows that were read lately. `profiles` would drop them, since no customer holds them.
     pub(super) recent: Vec<Arc<Profile>>,

@@ -42,6 +42,7 @@ pub async fn work(world: World) -> turmoil::Result {
         world.check((reply.refused == 0).then_some(()).ok_or_else(|| format!("an import is refused: {reply:?}")));
     }
 
+    world.keeps_ids().await;
     let (mut requests, mut is_closed) = ([0; CUSTOMERS], false);
     for id in 0.. {
         let is_over = world.now() >= cycle.end();

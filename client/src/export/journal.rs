@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
@@ -46,7 +47,8 @@ pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money)>, Error> {
         sums.entry(SumKind::Service(service)).or_default().0 += amount.0 - net.0;
     }
     let sums = sums.into_iter().filter(|(_, amount)| !amount.is_zero());
-    Ok(sums.map(|(kind, amount)| (account_of(&kind), -amount)).collect())
+    let component = if invoice.body.machine == FIRST_MACHINE { ascii_component } else { component };
+    Ok(sums.map(|(kind, amount)| (account_of(&kind, component), -amount)).collect())
 }
 
 /// What a refund pays back of each prepayment that was not used yet, with the service of its purchase.
@@ -78,7 +80,7 @@ pub fn declarations(dialect: Dataset, used: &BTreeSet<String>) -> String {
     }
 }
 
-fn account_of(kind: &SumKind) -> String {
+fn account_of(kind: &SumKind, component: fn(&str) -> String) -> String {
     match kind {
         SumKind::Service(id) => format!("Income:Sales:{}", component(id)),
         SumKind::Tax(name, share) => format!("Liabilities:Tax:{}", component(&format!("{name} {}", share.percent()))),
@@ -89,8 +91,24 @@ fn account_of(kind: &SumKind) -> String {
     }
 }
 
-/// A name as beancount takes it in an account: letters, digits and dashes, a capital or a digit first.
+/// A name as beancount takes it in an account: letters of any script, digits and dashes, with a capital or a digit
+/// first. A script without capitals gets `X-` before it.
 fn component(name: &str) -> String {
+    // Marks and symbols beyond ASCII tell names apart too, and both dialects take them.
+    let is_gap = |own: char| own.is_whitespace() || own.is_control() || own.is_ascii() && !own.is_ascii_alphanumeric();
+    let text = name.split(is_gap).filter(|own| !own.is_empty()).collect::<Vec<_>>().join("-");
+    let mut letters = text.chars();
+    match letters.next() {
+        None => "Other".to_owned(),
+        Some(first) if first.is_ascii_digit() || first.to_uppercase().all(char::is_uppercase) => {
+            first.to_uppercase().chain(letters).collect()
+        }
+        Some(_) => format!("X-{text}"),
+    }
+}
+
+/// The same for bills of machine version 1, whose accounts have only the ASCII letters of a name.
+fn ascii_component(name: &str) -> String {
     let words: Vec<&str> = name.split(|own: char| !own.is_ascii_alphanumeric()).filter(|own| !own.is_empty()).collect();
     let text = if words.is_empty() { "Other".to_owned() } else { words.join("-") };
     text[..1].to_ascii_uppercase() + &text[1..]
@@ -108,8 +126,16 @@ mod tests {
     #[test]
     fn any_name_makes_an_account() {
         assert_eq!(
-            ["storage", "VAT (FR) 5.5", "日本", "a:b  c"].map(component),
+            ["storage", "VAT (FR) 5.5", "日本", "a:b  c"].map(ascii_component),
             ["Storage", "VAT-FR-5-5", "Other", "A-b-c"]
+        );
+    }
+
+    #[test]
+    fn names_in_any_script_keep_their_own_accounts() {
+        assert_eq!(
+            ["VAT (FR) 5.5", "検索", "保存", "поиск\u{a0}файлов", "übertragung", "खोज", "::"].map(component),
+            ["VAT-FR-5-5", "X-検索", "X-保存", "Поиск-файлов", "Übertragung", "X-खोज", "Other"]
         );
     }
 }

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 14] = [
     "subscriptions.proto",
     "reports.proto",
     "bills.proto",
+    "invoices.proto",
     "summaries.proto",
     "catalogue.proto",
     "documents.proto",

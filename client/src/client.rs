@@ -284,6 +284,15 @@ impl Client {
         self.ask(at(root), rpc::bills::REFUND, request).await
     }
 
+    /// Issues a credit note for the charge of one line of a bill.
+    pub async fn refund_line(
+        &self,
+        root: &AccountId,
+        request: proto::RefundLineRequest,
+    ) -> Result<proto::CloseReply, Error> {
+        self.ask(at(root), rpc::invoices::REFUND_LINE, request).await
+    }
+
     /// Starts, changes or ends a subscription to a plan, or tells what that would cost. Safe to repeat.
     pub async fn change_subscription(
         &self,

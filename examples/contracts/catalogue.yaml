@@ -3,6 +3,7 @@ kind: Catalogue
 name: contracts
 currency: USD
 effective: 2026-09
+rounding: { tax: per_rate }
 
 meters:
   - { id: storage, service: AmazonS3, usage_type: TimedStorage-ByteHrs }

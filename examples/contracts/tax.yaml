@@ -1,4 +1,4 @@
-# A table of tax rates. Each bill line is taxed at the first rate that matches. Each service gets a separately rounded tax line.
+# A table of tax rates. Each bill line is taxed at the first rate that matches. Each service gets a tax line.
 kind: Contract
 customer: acme
 effective: 2026-09

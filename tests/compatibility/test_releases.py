@@ -19,9 +19,17 @@ VOLATILE = {"position", "positions"}
 VOLATILE_IN_ESTIMATES = {"body", "body_hash"}
 
 
+def without_untaxed(estimate):
+    """An estimate less the lines that state a tax of nothing, which no release printed."""
+    lines = [line for line in estimate["lines"] if (line["kind"], line["amount"]) != ("tax", "0")]
+    return estimate | {"lines": lines}
+
+
 def differences(recorded, found, path=""):
     """Where an answer lacks or changes something that was recorded. It may have further keys."""
     if isinstance(recorded, dict) and isinstance(found, dict):
+        if found.get("status") == "estimate" and "lines" in found:
+            found = without_untaxed(found)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
         for key in recorded.keys() - skipped:
             yield from differences(recorded[key], found.get(key, "<missing>"), f"{path}.{key}")

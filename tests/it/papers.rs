@@ -14,10 +14,10 @@ use reckoner_client::invoice::html;
 use reckoner_client::invoice::issued::{Invoice, Seller, kind_of};
 use reckoner_client::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::{BillBody, LineKind};
+use reckoner_shard::billing::bill::{BillBody, LineKind, drawn};
 use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::kind::Refund;
-use reckoner_shard::billing::refund::refund;
+use reckoner_shard::billing::refund::{check_line, refund};
 use reckoner_tests::customer::life::bills_of;
 
 /// How many in the quick suite.
@@ -63,25 +63,57 @@ fn every_paper_comes_to_the_payable() {
 }
 
 #[test]
-fn the_refunds_of_a_whole_bill_have_all_its_taxes() {
-    let taxes = |invoice: &Invoice| -> i128 {
-        summary(invoice).unwrap().iter().filter(|own| own.is_tax()).map(|own| own.amount.0).sum()
-    };
+fn the_credit_notes_of_a_whole_bill_clear_its_receivable_and_every_tax_account() {
     let seller = Arc::new(Seller::default());
-    let is_plain = |own: &BillBody| own.refund.is_none() && own.balances.is_empty() && own.already_refunded.is_zero();
-    let bills = (0..).flat_map(bills_of).filter(is_plain).map(|body| invoice_of(1, body, &seller));
-    for bill in bills.filter(|own| taxes(own) > 0 && own.body.payable > Money::ZERO).take(20) {
-        let (unit, mut refunds) = (10_i128.pow(12 - bill.body.currency.minor_unit()), Vec::new());
-        let (payer, amount) = (bill.body.payer.clone(), Money((bill.body.payable.0 / unit / 7 + 1) * unit));
-        let asked = Refund { payer, number: 1, amount, reason: String::new(), reference: String::new() };
-        while let Some(next) = refund(&bill.body, &refunds, &BTreeMap::new(), &asked) {
-            refunds.push(next);
+    let is_taxed = |own: &BillBody| own.lines.iter().any(|line| line.kind() == LineKind::Tax && line.amount.0 > 0);
+    let bills = (0..).flat_map(bills_of).filter(|own| has_only_charges(own) && is_taxed(own) && own.payable.0 > 0);
+    for bill in bills.take(40) {
+        let unit = 10_i128.pow(12 - bill.currency.minor_unit());
+        let (payer, amount) = (bill.payer.clone(), Money((bill.payable.0 / unit / 7 + 1) * unit));
+        let asked = Refund { payer, number: 1, amount, reason: String::new(), reference: String::new(), line: None };
+
+        // The first credit note is for one line, if the bill has one that can be credited by itself.
+        let (mut documents, mut line) =
+            (vec![bill.clone()], (1..=bill.lines.len() as u32).find(|id| check_line(&bill, *id).is_ok()));
+        loop {
+            let next = refund(&bill, &documents[1..], &drawn(&documents, |_| true), &Refund { line, ..asked.clone() });
+            match (next, line.take()) {
+                (Some(note), _) => documents.push(note),
+                (None, Some(_)) => (),
+                (None, None) => break,
+            }
         }
 
-        let refunded = || Some(Box::new(invoice_of(1, bill.body.clone(), &seller)));
-        let of_bill = |body| Invoice { refunds: refunded(), ..invoice_of(2, body, &seller) };
-        assert_eq!(refunds.into_iter().map(|own| taxes(&of_bill(own))).sum::<i128>(), -taxes(&bill));
+        let mut accounts: BTreeMap<String, i128> = BTreeMap::new();
+        for body in &documents {
+            let refunds = body.refund.is_some().then(|| Box::new(invoice_of(1, bill.clone(), &seller)));
+            let invoice = Invoice { refunds, ..invoice_of(2, body.clone(), &seller) };
+            let (_, Piece::Text(text)) = render(&[invoice], &[Dataset::Hledger]).unwrap().pieces.remove(0) else {
+                panic!()
+            };
+            for mut words in text.trim_end().lines().skip(1).map(str::split_whitespace) {
+                let sum = accounts.entry(words.next().unwrap().to_owned()).or_default();
+                *sum += words.next().unwrap().parse::<Money>().unwrap().0;
+            }
+        }
+        accounts.retain(|name, sum| *sum != 0 && (name.starts_with("Liabilities:Tax") || name.starts_with("Assets")));
+        assert_eq!(accounts, BTreeMap::new(), "{documents:#?}");
     }
+}
+
+/// A credit note reverses only what was paid in money, and neither payouts nor credits for earlier bills.
+fn has_only_charges(body: &BillBody) -> bool {
+    let mut services: BTreeMap<&str, (i128, bool)> = BTreeMap::new();
+    for (line, item) in body.lines.iter().filter_map(|line| Some((line, body.item(line)?))) {
+        let (net, is_taxed) = services.entry(&item.series.service).or_default();
+        match line.kind() {
+            LineKind::Tax => *is_taxed |= !line.amount.is_zero(),
+            _ => *net += line.amount.0,
+        }
+    }
+    let is_charge = |(net, is_taxed): &(i128, bool)| *net > 0 || *net == 0 && !is_taxed;
+    let is_first = body.refund.is_none() && body.difference.is_none();
+    is_first && services.values().all(is_charge) && !body.lines.iter().any(|line| body.is_on_earlier_terms(line))
 }
 
 #[test]

@@ -75,7 +75,8 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
         let text = standard.as_ref()?.replace("$customer", name).replace("$since", &since.to_string());
         Some(Contract::read(&serde_json::from_str(&text).unwrap()).unwrap_or_else(|why| panic!("seed {seed}: {why:?}")))
     };
-    let machine = *one(rng, &[1, 1, 2]);
+    let (machine, later) = (1, *one(rng, &[2, 3, u32::MAX]));
+    assert!(PlainWriter::new(catalogue.clone(), cycle, later).is_none(), "it knows the rules of version 1 alone");
     let Some(mut writer) = PlainWriter::new(catalogue.clone(), cycle, machine) else { return };
     let Some(mut terms) = writer.terms(contract_of("anybody", first.start())) else { return };
 

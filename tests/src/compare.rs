@@ -100,7 +100,7 @@ impl ComparedBills {
                 let own = (own.to.to_string(), exact(&own.rate.to_string()), own.since.0, own.clause.to_string());
                 shown.exchanges.insert(bill.payer.to_string(), own);
             }
-            for (line, item) in bill.lines.iter().filter_map(|line| bill.item(line).map(|item| (line, item))) {
+            for (line, item) in bill.rated_lines().iter().filter_map(|line| bill.item(line).map(|item| (line, item))) {
                 // A clause's quantity is that of the slice it changes; the model leaves it out.
                 let is_clause = matches!(line.source, Source::Clause { .. });
                 let quantity = line.quantity.filter(|_| !is_clause).map_or("0".to_owned(), |own| own.to_string());

@@ -61,7 +61,8 @@ impl<'i> Charge<'i> {
 pub fn charges(invoice: &Invoice) -> Result<Vec<Charge<'_>>, Error> {
     let mut all: Vec<Charge<'_>> = Vec::new();
     let mut of_items: BTreeMap<Option<u32>, Vec<usize>> = BTreeMap::new();
-    for line in invoice.body.lines.iter().filter(|line| line.kind() != LineKind::Rounding) {
+    let is_zero_tax = |line: &Line| line.stage == Stage::Tax && line.amount.is_zero();
+    for line in invoice.body.lines.iter().filter(|line| line.kind() != LineKind::Rounding && !is_zero_tax(line)) {
         let (amount, category) = (invoice.converted(line.amount)?, category_of(line));
         let of_item = of_items.entry(line.item).or_default();
 

@@ -13,10 +13,10 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, RefundedBill};
+use reckoner_shard::billing::bill::{BillBody, Line, RefundedBill};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::kind::{Kind, Refund};
-use reckoner_shard::billing::refund::refund_under;
+use reckoner_shard::billing::refund::{check_line, refund_under};
 use reckoner_shard::billing::view::BillView;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::contract::balance::BalanceKey;
@@ -467,10 +467,21 @@ fn refunded_again(
         amount: refunded.asked,
         reason: refunded.reason.to_string(),
         reference: refunded.reference.to_string(),
+        line: None,
     };
     let others: Vec<BillBody> =
         before.iter().filter(|own| codec::body_hash(&codec::encode(own)) != refunded.body).cloned().collect();
-    refund_under(body.machine, billed, &others, posted, &asked)
+    let of_bill = refund_under(body.machine, billed, &others, posted, &asked);
+    if of_bill.as_ref() == Some(body) {
+        return of_bill;
+    }
+
+    // A credit note for one line does not record the line, but its charge.
+    let charge = body.lines.iter().find_map(|line| body.item(line)).map(|item| (&item.series, &item.sku));
+    let is_its = |line: &&Line| billed.item(line).map(|item| (&item.series, &item.sku)) == charge;
+    let line = billed.lines.iter().filter(is_its).map(|line| line.id).find(|id| check_line(billed, *id).is_ok());
+    let of_line = refund_under(body.machine, billed, &others, posted, &Refund { line, ..asked });
+    of_line.filter(|again| again == body).or(of_bill)
 }
 
 impl BundledTerms {

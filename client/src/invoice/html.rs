@@ -3,9 +3,10 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
+use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::{Line, Source};
+use reckoner_shard::pricing::document::TaxRounding;
 use reckoner_shard::pricing::order::Stage;
 
 use super::issued::{Invoice, days};
@@ -103,7 +104,7 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
         let name = match &sum.kind {
             SumKind::Service(id) => invoice.seller.service(id).to_owned(),
             SumKind::Tax(name, share) => format!("{name}, {} % {} {}", share.percent(), word("of"), money(sum.base)),
-            SumKind::Refund => body.lines.iter().map(|line| invoice.describe(line)).collect(),
+            SumKind::Refund => invoice.describe_refund(),
             SumKind::Prepayment => word("Prepayment").to_owned(),
             SumKind::Credits => word("Credits").to_owned(),
             SumKind::Prepaid => word("Prepaid").to_owned(),
@@ -123,10 +124,16 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
         }
         _ => false,
     };
-    let rounding = match body.difference.as_ref().is_some_and(|own| !own.earlier.is_empty()) {
-        true => "Taxes are rounded for each service, over all bills of the period.",
-        false => "Taxes are rounded for each service.",
+    let is_further = body.difference.as_ref().is_some_and(|own| !own.earlier.is_empty());
+    let rounding = match (invoice.seller.tax_rounding, is_further) {
+        (TaxRounding::PerService, false) => "Taxes are rounded for each service.",
+        (TaxRounding::PerService, true) => "Taxes are rounded for each service, over all bills of the period.",
+        (TaxRounding::PerRate, _) => "Taxes are rounded for each rate, over all bills of the period.",
     };
+    let reasons = all.iter().filter_map(|sum| match &sum.kind {
+        SumKind::Tax(name, Rate::ZERO) => Some((name, invoice.exemption_reason(name)?)),
+        _ => None,
+    });
     let total = payable_word(invoice);
     html! {
         section {
@@ -141,6 +148,7 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
                     tr.total { th scope="row" { (total) } td.number { (body.currency) " " (money(body.payable)) } }
                 }
             }
+            @for (name, reason) in reasons { p { (name) ": " (reason) } }
             @if all.iter().any(is_off) { p.quiet { (word(rounding)) } }
             @if let Some(own) = &body.exchange {
                 p.quiet { (word("Exchange rate")) ": 1 " (own.from) " = " (own.rate) " " (own.to) }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::money::Money;
+use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::party::{BillToDocument, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument};
 use reckoner_shard::base::time::{DAY, Period, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
@@ -12,8 +12,9 @@ use reckoner_shard::billing::paid_terms::AT_RATE_OF_THEN;
 use reckoner_shard::billing::refund::ALREADY_REFUNDED;
 use reckoner_shard::billing::return_stage::GOES_BACK;
 use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
+use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
+use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
 use reckoner_shard::pricing::order::Stage;
 
 use crate::error::Error;
@@ -26,6 +27,7 @@ pub struct Seller {
     services: BTreeMap<String, ServiceDocument>,
     /// Of SKUs and fees, by id.
     names: BTreeMap<String, String>,
+    pub(super) tax_rounding: TaxRounding,
 }
 
 /// A bill with its number.
@@ -68,6 +70,7 @@ impl Seller {
             .into_iter()
             .flat_map(|plan| plan.fees.into_iter().map(move |own| (format!("{}/{}", plan.name, own.id), own.name)));
         Seller {
+            tax_rounding: catalogue.rounding.tax.unwrap_or_default(),
             issuer: catalogue.issuer.map_or_else(unnamed, |own| *own),
             services: catalogue.services.into_iter().map(|own| (own.id.clone(), own)).collect(),
             names: skus.chain(fees).chain(of_plans).filter_map(|(id, name)| Some((id, name?))).collect(),
@@ -170,11 +173,38 @@ impl Invoice {
                 _ => text.to_string(),
             },
             Source::Rounding => self.word("Rounding").to_owned(),
-            Source::Refund { .. } => {
-                let reason = self.body.refund.as_ref().map(|own| &*own.reason).filter(|own| !own.is_empty());
-                reason.map_or(self.word("Refund").to_owned(), |reason| format!("{}: {reason}", self.word("Refund")))
-            }
+            Source::Refund { .. } if self.body.refund.is_none() && item.is_some() => with("Already refunded"),
+            Source::Refund { .. } if self.body.refund.is_none() => self.word("Already refunded").to_owned(),
+            Source::Refund { .. } if item.is_some() => format!("{}: {name}", self.word("Refund")),
+            Source::Refund { .. } => self.describe_refund(),
         }
+    }
+
+    /// The heading of a credit note's amount, with its reason.
+    pub(super) fn describe_refund(&self) -> String {
+        let reason = self.body.refund.as_ref().map(|own| &*own.reason).filter(|own| !own.is_empty());
+        reason.map_or(self.word("Refund").to_owned(), |reason| format!("{}: {reason}", self.word("Refund")))
+    }
+
+    /// The contract's entry for a tax rate of 0, by its name on the bill.
+    pub fn zero_rate(&self, name: &str) -> Option<&TaxRateDocument> {
+        let taxes = self.contract.as_ref()?.clauses.iter().filter_map(|clause| match clause {
+            ClauseDocument::Tax(tax) => Some(&tax.rates),
+            _ => None,
+        });
+        taxes.flatten().find(|rate| rate.percent.parse() == Ok(Rate::ZERO) && rate.text() == name)
+    }
+
+    /// The sentence that says why a tax rate of 0 applies.
+    pub fn exemption_reason(&self, name: &str) -> Option<&str> {
+        let rate = self.zero_rate(name)?;
+        let usual = rate.treatment.map(|treatment| match treatment {
+            TaxTreatment::ZeroRated => self.word("Zero-rated supply."),
+            TaxTreatment::Exempt => self.word("Exempt from tax."),
+            TaxTreatment::ReverseCharge => self.word("Reverse charge: the recipient is liable for the tax."),
+            TaxTreatment::OutOfScope => self.word("Not subject to tax."),
+        });
+        rate.reason.as_deref().or(usual)
     }
 }
 

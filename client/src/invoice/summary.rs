@@ -1,12 +1,14 @@
 //! A bill in a few sums that have the decimals of its currency and add up to its payable: the first page of the printed
 //! bill, and the postings of the journal.
 
+mod v1;
+
 use std::collections::BTreeMap;
 
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_shard::billing::attribute::in_steps;
-use reckoner_shard::billing::bill::{Line, LineKind, Source};
+use reckoner_shard::billing::bill::{FIRST_MACHINE, Line, LineKind, Source};
 
 use super::issued::{Invoice, kind_of};
 use crate::error::Error;
@@ -44,9 +46,10 @@ pub struct Sum {
 pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
     let body = &invoice.body;
     let mut exact: BTreeMap<SumKind, (Money, Money)> = BTreeMap::new();
+    let rated = body.rated_lines().len();
     for line in body.lines.iter().filter(|line| line.kind() != LineKind::Rounding) {
         // A bill was summed without overflow when it was made, so parts of it can be.
-        let (amount, base) = exact.entry(sum_of(invoice, line)).or_default();
+        let (amount, base) = exact.entry(sum_of(invoice, line, line.id as usize > rated)).or_default();
         amount.0 += line.amount.0;
         if let (LineKind::Tax, Source::Clause { base: own, .. }) = (line.kind(), &line.source) {
             base.0 += own.0;
@@ -67,29 +70,12 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
         sum.base.0 = rounded(sum.base.0);
     }
 
-    // A refund is one amount. It has the taxes in it that its bill has, and so has what comes off a later bill for it.
-    // It takes those that the refunds up to it have together, less those of the ones `before`, so no cent stays.
-    let take_taxes = |gross: Sum, before: i128, of: &[Sum], sums: &mut Vec<Sum>| {
-        let whole: i128 = of.iter().map(|own| own.amount.0).sum();
-        let part = |own: Money, of| rounded(multiply_divide(own.0, of, whole, Rounding::HalfUp).unwrap_or_default());
-        let share = |own: Money| Money(part(own, before + gross.amount.0) - part(own, before));
-        let mut net = gross.clone();
-        for tax in of.iter().filter(|own| own.is_tax() && whole != 0) {
-            let part = Sum { kind: tax.kind.clone(), amount: share(tax.amount), base: share(tax.base) };
-            net.amount.0 -= part.amount.0;
-            add(sums, part);
-        }
-        add(sums, net);
-    };
-    if let Some((refunded, refund)) = invoice.refunds.as_ref().zip(body.refund.as_ref()) {
-        let before = refund.left.0 - body.payable.0 - refunded.body.payable.0;
-        for gross in std::mem::take(&mut sums) {
-            take_taxes(gross, before, &summary(refunded)?, &mut sums);
-        }
+    if body.machine == FIRST_MACHINE {
+        v1::divide_refunds(invoice, &mut sums)?;
+    } else if !body.already_refunded.is_zero() {
+        add(&mut sums, Sum::of(SumKind::AlreadyRefunded, body.already_refunded));
     }
-    if !body.already_refunded.is_zero() {
-        take_taxes(Sum::of(SumKind::AlreadyRefunded, body.already_refunded), 0, &sums.clone(), &mut sums);
-    }
+    sums.retain(|sum| sum.kind != SumKind::AlreadyRefunded || !sum.amount.is_zero() || body.machine == FIRST_MACHINE);
 
     let rest = Money(body.payable.0 - sums.iter().map(|own| own.amount.0).sum::<i128>());
     sums.extend((!rest.is_zero()).then(|| Sum::of(SumKind::Rounding, rest)));
@@ -116,13 +102,15 @@ fn add(sums: &mut Vec<Sum>, sum: Sum) {
     }
 }
 
-fn sum_of(invoice: &Invoice, line: &Line) -> SumKind {
+/// `is_credit`: the line belongs to a credit note, or moves one.
+fn sum_of(invoice: &Invoice, line: &Line, is_credit: bool) -> SumKind {
     match (kind_of(line), &line.source) {
         (LineKind::Tax, Source::Clause { text, .. }) => SumKind::Tax(text.to_string(), line.rate.unwrap_or_default()),
         (LineKind::Credit, _) => SumKind::Credits,
         (LineKind::Prepaid, _) => SumKind::Prepaid,
+        _ if is_credit && invoice.body.refund.is_some() => SumKind::Refund,
+        _ if is_credit => SumKind::AlreadyRefunded,
         // What was already refunded of a charge that comes back stays with that: both have the same taxes and rate.
-        (_, Source::Refund { .. }) => SumKind::Refund,
         _ if invoice.buys_prepayment(line) => SumKind::Prepayment,
         _ => SumKind::Service(invoice.body.item(line).map(|item| item.series.service.clone()).unwrap_or_default()),
     }

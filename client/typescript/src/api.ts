@@ -1994,6 +1994,28 @@ export class Api {
     return this.#call({ verb: "GET", path: path`/v1/cycles/${cycle}`, query: options });
   }
 
+  /**
+   * Issues a credit note for the charge of one line of a bill, with that charge's tax. The charge includes the
+   * other tiers and the discounts of the same usage or fee. If nothing of it remains to credit, the response
+   * contains no bill. Requests with the same `reference` are idempotent. Roles: billing.
+   */
+  async invoicesRefundLine(customer: string | number, number: string | number, line: string | number, options: {
+    /**
+     * Decimal amount to credit, with tax and in the bill's currency. It must be positive and have no more decimal
+     * places than the currency. Defaults to all of the charge that has not been credited yet.
+     */
+    amount?: Quantity;
+    /** A human-readable reason for the credit note. */
+    reason?: string;
+    /**
+     * An idempotency key that identifies this credit note among the credit notes for the same bill. Defaults to
+     * `reason`.
+     */
+    reference?: string;
+  } = {}): Promise<CloseReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/bills/${number}/lines/${line}/refunds`, body: options });
+  }
+
   /** Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing. */
   async documentsApplyText(documents: Documents, options: {
     /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */

@@ -23,6 +23,7 @@ use super::admin::internal;
 use super::customers::documents;
 use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
+use super::invoicing::invoices;
 use super::metering::usage;
 use super::pages;
 use super::receivables::events;
@@ -153,6 +154,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::usage::service(usage::UsageService(context.clone())),
         rpc::documents::service(documents::DocumentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
+        rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),

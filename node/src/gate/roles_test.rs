@@ -41,7 +41,7 @@ const TABLE: [(&str, Confinement, &str); 33] = [
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue Reports.Summary Reports.SummaryPart"),
     ("PRBA", Open, "Documents.Blob"),
-    ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
+    ("B", ByCustomer, "Bills.ChangeSubscription Invoices.RefundLine Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (
         "B",

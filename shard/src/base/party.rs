@@ -67,6 +67,15 @@ pub const WORDS: [&str; 42] = [
     "goes back to",
 ];
 
+/// Further words that an issuer may translate: the notes on taxes.
+pub const TAX_WORDS: [&str; 5] = [
+    "Zero-rated supply.",
+    "Exempt from tax.",
+    "Reverse charge: the recipient is liable for the tax.",
+    "Not subject to tax.",
+    "Taxes are rounded for each rate, over all bills of the period.",
+];
+
 /// The categories of services that FOCUS 1.4 knows.
 const CATEGORIES: [&str; 19] = [
     "AI and Machine Learning",
@@ -199,9 +208,10 @@ impl IssuerDocument {
         }
         for (language, words) in &self.words {
             let path = path.key("words").key(language);
-            if let Some(unknown) = words.keys().find(|word| !WORDS.contains(&word.as_str())) {
+            let labels = [&WORDS[..], &TAX_WORDS].concat();
+            if let Some(unknown) = words.keys().find(|word| !labels.contains(&word.as_str())) {
                 let message = format!("invoices have no label '{unknown:.40}' to translate");
-                problems.error(&path, message, format!("the labels are {}", WORDS.join(", ")));
+                problems.error(&path, message, format!("the labels are {}", labels.join(", ")));
                 continue;
             }
             FieldCheck { path: &path, problems }.texts(words.iter().map(|(word, own)| (word.as_str(), Some(own))));

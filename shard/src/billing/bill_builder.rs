@@ -8,6 +8,7 @@ use super::adjustments::paid_terms::exchange_of;
 use super::body::bill::{
     BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
 };
+use super::clauses::tax_lines::converted_payable;
 use super::draft::{Charge, Draft};
 use super::fold_memory::{FoldMemory, SharedParts, share};
 use super::input::{FoldError, FoldInput};
@@ -59,7 +60,7 @@ impl<'a> BillBuilder<'a> {
         assert!(total == by_item, "lines and items sum to the same total");
         let exchange = exchange_of(self.input, payer);
         let payable = match &exchange {
-            Some(exchange) => exchange.payable(total, catalogue.rounding.mode).ok_or_else(overflow)?,
+            Some(exchange) => converted_payable(self.input, exchange, (total, &lines)).ok_or_else(overflow)?,
             None => round(total, &catalogue.rounding, &mut lines).ok_or_else(overflow)?,
         };
         let whole = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;

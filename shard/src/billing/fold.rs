@@ -126,7 +126,7 @@ pub(super) fn fold_under<'a>(
         let found = draft.and_then(|draft| Some((draft, drafts[draft].items.binary_search(&series).ok()?)));
         found.map_or(Ok(()), |(draft, item)| drafts[draft].add(item, line))?;
     }
-    drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
+    drafts.iter_mut().try_for_each(|draft| return_taxes(draft, input))?;
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
     let usage = (&used[..], &charged.quantities[..], &mut charged.pools[..]);

@@ -38,6 +38,9 @@ const OVERAGE_FACTOR_MAX: Rate = Rate(10 * Rate::ONE.0);
 /// Rates of one tax table: each line looks for the first that matches.
 const TAX_RATES_MAX: usize = 1_000;
 
+/// The reason for a tax rate of 0 is a sentence on the invoice.
+const TAX_REASON_BYTES_MAX: usize = 500;
+
 impl Compiler<'_> {
     pub(super) fn fixed_discount(
         &mut self,
@@ -470,13 +473,18 @@ impl Compiler<'_> {
         let mut rates = Vec::with_capacity(own.rates.len());
         for (index, row) in own.rates.iter().enumerate() {
             let path = path.index(index);
-            let text = match &row.jurisdiction {
-                Some(jurisdiction) => format!("{} ({jurisdiction})", row.name),
-                None => row.name.clone(),
-            };
             let scope = self.scope(id, &row.scope, &path.key("scope"));
             let share = self.share(&row.percent, &path.key("percent"));
-            rates.push(TaxRate { text: text.into(), scope, share });
+            if !share.is_zero() && (row.treatment.is_some() || row.reason.is_some()) {
+                let message = format!("tax rate '{:.40}' is not 0, but says why no tax is charged", row.name);
+                self.problems.error(&path, message, "set `percent` to 0, or remove `treatment` and `reason`");
+            }
+            if row.reason.as_ref().is_some_and(|reason| reason.trim().is_empty() || reason.len() > TAX_REASON_BYTES_MAX)
+            {
+                let help = format!("write a sentence of at most {TAX_REASON_BYTES_MAX} bytes, or remove `reason`");
+                self.problems.error(&path.key("reason"), "the reason is empty or too long", help);
+            }
+            rates.push(TaxRate { text: row.text().into(), scope, share });
         }
         Mechanism::Tax(Tax { rates, is_included: own.included })
     }

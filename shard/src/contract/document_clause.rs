@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::document_scope::{
     BandDocument, LadderPeriod, Per, PercentBase, PrivateTierDocument, ScopeDocument, TierModel, TriggerDocument, lower,
 };
+pub use super::document_tax::{TaxRateDocument, TaxTreatment};
 use crate::base::id::{AccountId, Currency};
 use crate::base::time::{CycleId, Timestamp};
 use crate::pricing::document_fee::{Prorate, is_whole, whole};
@@ -473,23 +474,6 @@ pub struct ExchangeRateDocument {
     pub effective: Timestamp,
     /// Value of one unit of the `from` currency in the `to` currency. Above 0, at most 10^7, with up to 18 decimals.
     pub rate: String,
-}
-
-/// One tax rate and the charges that it applies to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct TaxRateDocument {
-    /// Name of the tax on the bill, such as `VAT 19%`.
-    pub name: String,
-    /// The tax jurisdiction, shown in parentheses after `name` on the bill.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub jurisdiction: Option<String>,
-    /// The bill lines that are taxed at this rate. Default: all lines.
-    #[serde(default)]
-    pub scope: ScopeDocument,
-    /// The tax rate, from 0 to 100. A rate of 0 is an exemption and adds no line to the bill.
-    pub percent: String,
 }
 
 /// The type of a discount, which determines its stage.

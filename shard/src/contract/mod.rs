@@ -16,6 +16,7 @@ pub mod document;
 pub mod document_clause;
 pub mod document_commitment;
 pub mod document_scope;
+pub mod document_tax;
 pub mod fee;
 pub mod hints;
 mod known_names;

@@ -2,6 +2,9 @@
 
 use super::catalogue::{Catalogue, MeterIndex, Price, PriceIndex, SkuIndex};
 use super::document_pool::PoolPeriod;
+use super::selector::Pattern;
+use crate::base::id::AccountId;
+use crate::usage::series::SeriesKey;
 
 impl Catalogue {
     /// Fills in the tables that follow from the finished meters and prices.
@@ -21,6 +24,18 @@ impl Catalogue {
     /// Sorts SKUs as their ids do: equal ids have equal ranks.
     pub(crate) fn sku_rank(&self, sku: SkuIndex) -> u32 {
         self.sku_ranks[sku.0 as usize]
+    }
+
+    /// A series that a SKU would price, for what is due without one; empty where the SKU does not say.
+    pub fn series_of(&self, index: SkuIndex, account: &AccountId) -> Option<(MeterIndex, SeriesKey)> {
+        let number = self.first_meters[self.listed(index).0 as usize]?;
+        let (meter, matches) = (self.meter(number), &self.sku(index).matches);
+        let exact = |pattern: &Pattern| pattern.exact().map_or(String::new(), |text| text.to_string());
+        let attributes = matches.attributes.iter().map(|(name, pattern)| (name.to_string(), exact(pattern)));
+        let (service, usage_type) = (meter.service.to_string(), meter.usage_type.to_string());
+        let (operation, region) = (exact(&matches.operation), exact(&matches.region));
+        let key = SeriesKey::new(account.clone(), service, usage_type, operation, region, attributes.collect());
+        Some((number, key))
     }
 
     /// The prices whose pools last a contract year.

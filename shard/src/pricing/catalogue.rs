@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::compile_ladder;
-use super::document::{Aggregation, Bucket, LevelDocument, MeterDocument};
+use super::document::{Aggregation, Bucket, LevelDocument, MeterDocument, TaxRounding};
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use super::document_plan::{Audience, DiscountBase, PlanAnchor};
 use super::document_pool::{Attribution, PoolPeriod};
@@ -26,7 +26,6 @@ use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
-use crate::usage::series::SeriesKey;
 
 /// Index of a meter in one version of a catalogue. Another version may number its meters differently: what outlives a
 /// version names the meter by its id.
@@ -419,6 +418,7 @@ pub struct Catalogue {
     /// Customers that stay on the version before, in order.
     pub not_for: Arc<[AccountId]>,
     pub rounding: RoundingRule,
+    pub tax_rounding: TaxRounding,
     pub stages: Vec<Stage>,
     /// Its bills are due so many days after their date, unless a contract says otherwise.
     pub payment_days: u32,
@@ -556,18 +556,6 @@ impl Catalogue {
 
     pub fn fee_by_id(&self, id: &str) -> Option<&Fee> {
         self.fee_ids.get(id).map(|index| &self.fees[*index as usize])
-    }
-
-    /// A series that a SKU would price, for what is due without one; empty where the SKU does not say.
-    pub fn series_of(&self, index: SkuIndex, account: &AccountId) -> Option<(MeterIndex, SeriesKey)> {
-        let number = self.first_meters[self.listed(index).0 as usize]?;
-        let (meter, matches) = (self.meter(number), &self.sku(index).matches);
-        let exact = |pattern: &Pattern| pattern.exact().map_or(String::new(), |text| text.to_string());
-        let attributes = matches.attributes.iter().map(|(name, pattern)| (name.to_string(), exact(pattern)));
-        let (service, usage_type) = (meter.service.to_string(), meter.usage_type.to_string());
-        let (operation, region) = (exact(&matches.operation), exact(&matches.region));
-        let key = SeriesKey::new(account.clone(), service, usage_type, operation, region, attributes.collect());
-        Some((number, key))
     }
 
     pub fn prices(&self) -> &[Price] {

@@ -140,6 +140,7 @@ impl Compiler<'_> {
             hash: *blake3::hash(&document.canonical()).as_bytes(),
             not_for: not_for.into(),
             rounding,
+            tax_rounding: self.document.rounding.tax.unwrap_or_default(),
             stages,
             payment_days: document.issuer.as_ref().and_then(|own| own.payment_days).unwrap_or(PAYMENT_DAYS_DEFAULT),
             terms: document.terms.clone(),

@@ -107,6 +107,21 @@ pub struct RoundingDocument {
     /// Default: the decimals of the currency's minor unit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decimals: Option<i32>,
+    /// How taxes are rounded. Default: `per_service`. European invoices need `per_rate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tax: Option<TaxRounding>,
+}
+
+/// The amount on which a tax is computed and rounded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum TaxRounding {
+    /// The tax is rounded for each service and rate, as on AWS bills.
+    #[default]
+    PerService,
+    /// The tax is rounded once for each rate, on the sum of all charges at that rate, as EN 16931 requires.
+    PerRate,
 }
 
 /// The point at which the amounts on a bill are rounded.

@@ -360,6 +360,9 @@ fn draw(rng: &mut SmallRng, effective: &str, wide: bool) -> Value {
     });
     if chance(rng, 40) {
         document["rounding"] = json!({ "at": *one(rng, &["line", "total"]), "mode": *one(rng, ROUNDING) });
+        if ["half_up", "up", "floor"].iter().any(|mode| document["rounding"]["mode"] == *mode) {
+            document["rounding"]["tax"] = json!("per_rate");
+        }
         if chance(rng, 60) {
             document["rounding"]["decimals"] = json!(rng.random_range(-1..=4));
         }

@@ -158,6 +158,7 @@ pub fn fold(
         (used.series.account.clone(), sku, used.series.clone(), used.member.group.clone())
     });
     bills.lines = usage_lines(catalogue, &mut used, &measured, span, &mut year);
+    let mut taxes = Vec::new();
     let others = Others { earlier: balances, later: whose.later, own: whose.drawn };
     let exchange = |payer: &str| match whose.exchanged.get(payer) {
         Some(settled) => settled.clone(),
@@ -237,6 +238,7 @@ pub fn fold(
             settled,
             to_date,
             returned,
+            taxes: Vec::new(),
             percentages,
             exchange: &exchange,
             began,
@@ -255,7 +257,7 @@ pub fn fold(
         if draft.lines.is_empty() && draft.postings.iter().any(is_settled) {
             settled_on = draft.items.iter().find(|item| !item.is_usage).map(|item| item.member.payer.clone());
         }
-        (bills.lines, bills.postings) = (draft.lines, draft.postings);
+        (bills.lines, bills.postings, taxes) = (draft.lines, draft.postings, draft.taxes);
     }
     if agreed.is_none() {
         bills.postings.extend(note_charges(catalogue, &bills.lines, (year.begins, cycle)));
@@ -278,7 +280,7 @@ pub fn fold(
         *total = bills.lines.iter().filter(|line| line.payer == *payer).map(|line| &line.amount).total();
         *payable = payable_of(catalogue, total);
         if let Some(exchange) = exchange(payer) {
-            *payable = exchange.payable(catalogue, total);
+            *payable = exchange.with_taxes(catalogue, total, (payer, &taxes));
             bills.exchanges.insert(payer.clone(), exchange);
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::calendar::{months, start_of, time_of};
-use super::exact::{Exact, exact, rounded_by};
+use super::exact::{Exact, Total as _, exact, rounded, rounded_by};
 use super::rounding::minor_unit;
 use super::series::{in_force, list, text};
 
@@ -40,6 +40,12 @@ pub fn exchange_of(contract: &Value, payer: &str, cycle: &str) -> Option<Exchang
 }
 
 impl Exchange {
+    /// The payable of a bill: its net amount rounded once, and its taxes, among those of all payers.
+    pub fn with_taxes(&self, catalogue: &Value, total: &Exact, (payer, taxes): (&str, &[(String, Exact)])) -> Exact {
+        let tax: Exact = taxes.iter().filter(|(own, _)| own == payer).map(|(_, tax)| tax).total();
+        self.payable(catalogue, &(total - &tax)) + rounded(&(tax * &self.rate), self.decimals)
+    }
+
     /// What an exact total comes to, rounded once.
     pub fn payable(&self, catalogue: &Value, total: &Exact) -> Exact {
         rounded_by(&(total * &self.rate), self.decimals, text(&catalogue["rounding"]["mode"], "half_up"))

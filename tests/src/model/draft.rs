@@ -80,6 +80,8 @@ pub struct Draft<'a> {
     pub settled: Vec<(usize, String, Exact)>,
     /// What comes back of earlier cycles' charges.
     pub returned: Vec<ReturnedCharge>,
+    /// The payer and amount of each tax line.
+    pub taxes: Vec<(String, Exact)>,
     /// What percentages of the bill make of items: each, the item that charges it, and the amount.
     pub percentages: Vec<(usize, usize, Exact)>,
     /// How the bills of payers are converted.
@@ -353,6 +355,16 @@ impl Draft<'_> {
     /// The same, shown under a service.
     pub fn charge_as(&mut self, clause: &Value, account: &str, service: &str, amount: Exact) -> Exact {
         let amount = if is_by_line(self.catalogue) { payable_of(self.catalogue, &amount) } else { amount };
+        self.charge_exactly(clause, account, service, amount)
+    }
+
+    /// A tax is rounded already, in the currency of its bill.
+    pub fn charge_tax(&mut self, clause: &Value, payer: &str, service: &str, amount: Exact) {
+        self.taxes.push((payer.to_owned(), amount.clone()));
+        self.charge_exactly(clause, payer, service, amount);
+    }
+
+    fn charge_exactly(&mut self, clause: &Value, account: &str, service: &str, amount: Exact) -> Exact {
         let item = Item::of_clause(clause, (self.member)(account), account, service);
         let at = self.items.iter().position(|own| *own == item).unwrap_or_else(|| {
             self.items.push(item);

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::balance::parts;
+use super::clauses::tax::Taxes;
 use super::currency::Exchange;
 use super::draft::{Draft, has_stage, in_scope};
 use super::exact::{Exact, Total as _, rounded, text as shown, whole};
-use super::rounding::{SCALE, payable_of};
+use super::rounding::SCALE;
 use super::series::{in_force, list, number, text};
 
 const MILLION: i128 = 1_000_000;
@@ -95,11 +96,12 @@ pub fn return_taxes(draft: &mut Draft<'_>) {
             bases.entry(key).or_insert_with(|| (whole(0), share)).0 += &own.amount;
         }
     }
-    for ([payer, clause, _, _, service], (base, share)) in bases {
-        let clause: Value = json!({ "id": clause });
-        let tax = payable_of(draft.catalogue, &-(base * share));
+    let mut taxes = Taxes::default();
+    for ([payer, clause, rate, _, service], (base, share)) in bases {
+        let tax =
+            taxes.add((draft.catalogue, (draft.exchange)(&payer)), format!("{payer} {clause} {rate}"), &share, -base);
         if !tax.is_zero() {
-            draft.charge_as(&clause, &payer, &service, tax);
+            draft.charge_tax(&json!({ "id": clause }), &payer, &service, tax);
         }
     }
 }

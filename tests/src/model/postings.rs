@@ -17,9 +17,6 @@ use super::year_bills::YearTerms;
 /// What bills charge, as far as refunds have to know it.
 #[derive(Default)]
 pub struct Charges {
-    pub payable: Exact,
-    /// Before taxes, in the currency of the price list.
-    pub untaxed: Exact,
     /// What was paid in advance and what was charged as a shortfall, by balance.
     pub returnable: BTreeMap<String, Exact>,
 }
@@ -36,8 +33,6 @@ pub struct RefundedBill {
     pub bought: BTreeMap<String, Exact>,
     /// The exchange rate from the price list's currency to its own; 1 where they are the same.
     pub rate: Exact,
-    /// Of the price list's currency.
-    pub tax_decimals: i32,
     /// Of its currency.
     pub decimals: i32,
 }
@@ -143,16 +138,17 @@ impl Root {
             let shares = taxes_of(&all, name).into_iter().map(|(.., share)| share);
             // A tax that is included in the price is noted below zero, and adds nothing.
             let added = shares.filter(|share| *share > whole(0));
-            taxes += added.map(|share| rounded(&(&in_money * share), bill.tax_decimals)).total();
-            sum += in_money;
+            taxes +=
+                added.map(|share| rounded(&(rounded(&(&in_money * &bill.rate), SCALE) * share), bill.decimals)).total();
+            sum += rounded(&(in_money * &bill.rate), SCALE);
         }
-        rounded(&((sum + taxes) * &bill.rate), bill.decimals)
+        rounded(&(sum + taxes), bill.decimals)
     }
 
-    /// Notes a refund: it counts first as what may come back by itself.
-    pub fn refund(&mut self, bill: &RefundedBill, amount: &Exact) -> BTreeMap<String, Exact> {
+    /// Notes a refund of so much before taxes: it counts first as what may come back by itself.
+    pub fn refund(&mut self, bill: &RefundedBill, net: &Exact) -> BTreeMap<String, Exact> {
         let all = self.used(..);
-        let mut left = rounded(&(amount * &bill.own.untaxed / &bill.own.payable), SCALE).max(whole(0));
+        let mut left = rounded(&(net / &bill.rate), SCALE).max(whole(0));
         let mut noted = BTreeMap::new();
 
         // Shortfalls before fees.

@@ -43,22 +43,25 @@ pub fn purchases(
     }
 
     // Taxes see a prepayment only if they come after it.
+    let mut tax_lines = Vec::new();
     let mut later = order.map_or(vec!["shortfall", "tax"], |document| names(&document["stages"])).into_iter();
     if later.any(|stage| stage == "shortfall") && later.any(|stage| stage == "tax") {
         let taxes = list(contract, "clauses").iter().filter(|own| own["mechanism"] == "tax" && in_force(own, cycle));
         for clause in taxes {
             let charges = prepayments.iter().map(|(item, amount)| (item, amount.clone()));
-            amounts.extend(tax::by_service(catalogue, clause, charges).into_iter().map(|(payer, _, tax)| (payer, tax)));
+            let own = tax::by_service((catalogue, &|payer| exchange_of(contract, payer, cycle)), clause, charges);
+            tax_lines.extend(own.into_iter().map(|(payer, _, tax)| (payer, tax)));
         }
     }
 
     let mut bills: BTreeMap<String, (Exact, Exact)> = BTreeMap::new();
-    for (payer, amount) in amounts {
+    for (payer, amount) in amounts.into_iter().chain(tax_lines.clone()) {
         bills.entry(payer).or_insert_with(|| (whole(0), whole(0))).0 += amount;
     }
     for (payer, (total, payable)) in &mut bills {
         let exchange = exchange_of(contract, payer, cycle);
-        *payable = exchange.map_or_else(|| payable_of(catalogue, total), |own| own.payable(catalogue, total));
+        *payable = exchange
+            .map_or_else(|| payable_of(catalogue, total), |own| own.with_taxes(catalogue, total, (payer, &tax_lines)));
     }
     bills
 }

@@ -1290,6 +1290,12 @@ class Api:
         comparison. Roles: reader, billing, auditor."""
         return decode(OverviewReply, self._call("GET", "/v1/cycles/{cycle}", {"cycle": cycle}, {"page_size": page_size, "page_token": page_token}))
 
+    def invoices_refund_line(self, customer: str | int, number: str | int, line: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
+        """Issues a credit note for the charge of one line of a bill, with that charge's tax. The charge includes the
+        other tiers and the discounts of the same usage or fee. If nothing of it remains to credit, the response
+        contains no bill. Requests with the same `reference` are idempotent. Roles: billing."""
+        return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/lines/{line}/refunds", {"customer": customer, "number": number, "line": line}, {}, {"amount": amount, "reason": reason, "reference": reference}))
+
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job}, document, "application/json"))

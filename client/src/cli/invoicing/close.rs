@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, Subcommand};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
 use serde::Serialize;
 
 use super::cycle_report::{self, SummaryArguments};
@@ -56,6 +58,9 @@ pub struct IssueArguments {
     pub cycle: CycleId,
 }
 
+/// [`ALL_THAT_IS_OPEN`] as text.
+const WHOLE_CHARGE: &str = "1e25";
+
 /// Arguments of `bills refund`.
 #[derive(Args, Clone, Debug)]
 pub struct RefundArguments {
@@ -65,9 +70,14 @@ pub struct RefundArguments {
     /// Number of the bill to credit, such as acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
-    /// Amount to credit, in the bill's currency. It is capped at the part of the bill that has not been credited yet
-    #[arg(long, value_name = "DECIMAL")]
+    /// Amount to credit, with tax and in the bill's currency. It is capped at the part that has not been credited yet.
+    /// With --line it defaults to all of that part
+    #[arg(long, value_name = "DECIMAL", required = false, required_unless_present = "line")]
+    #[arg(default_value_if("line", ArgPredicate::IsPresent, WHOLE_CHARGE))]
     pub amount: Money,
+    /// Credit only the charge of this line of the bill, with its other tiers, its discounts and its tax
+    #[arg(long, value_name = "ID")]
+    pub line: Option<u32>,
     /// Human-readable reason for the credit note
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
@@ -179,7 +189,7 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
 }
 
 pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let RefundArguments { customer, bill, amount, reason, reference } = arguments;
+    let RefundArguments { customer, bill, amount, line, reason, reference } = arguments;
     let request = proto::RefundRequest {
         customer: customer.to_string(),
         number: bill.clone(),
@@ -187,7 +197,15 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
         reason: reason.clone(),
         reference: reference.clone(),
     };
-    let reply = client.refund(customer, request).await?;
+    let reply = match *line {
+        None => client.refund(customer, request).await?,
+        Some(line) => {
+            let proto::RefundRequest { customer: id, number, amount, reason, reference } = request;
+            let request = proto::RefundLineRequest { customer: id, number, line, amount, reason, reference };
+            client.refund_line(customer, request).await?
+        }
+    };
+    let credited = line.map_or(format!("bill {bill}"), |line| format!("line {line} of bill {bill}"));
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
         out.json(&RefundReport {
@@ -202,17 +220,20 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(made)) => {
             let (cycle, number) = (&made.cycle, &made.number);
-            if let Some(paid) = made.payable.strip_prefix('-').filter(|paid| paid.parse() != Ok(*amount)) {
+            if let Some(paid) =
+                made.payable.strip_prefix('-').filter(|paid| paid.parse() != Ok(*amount) && *amount != ALL_THAT_IS_OPEN)
+            {
                 out.warn(&format!(
-                    "you requested {amount}, but only {paid} {} of the bill was left to credit",
-                    made.currency
+                    "you requested {amount}, but only {paid} {} of the {} was left to credit",
+                    made.currency,
+                    if line.is_some() { "charge" } else { "bill" }
                 ));
             }
             out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {number}"));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
-            out.say(&format!("bill {bill} has no amount left to credit"));
+            out.say(&format!("{credited} has no amount left to credit"));
             Ok(Exit::Failed)
         }
         _ => {

@@ -52,6 +52,8 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
     admit(context, caller, &request)?;
     let (close, grace) = cycles_of(&request)?;
     let contracts = contracts_of(context, request.contracts.clone()).await?;
+    let canonical: Vec<Vec<u8>> = contracts.values().map(ContractDocument::canonical).collect();
+    super::newer_fields::check(context, &Vec::from_iter(canonical.iter().map(Vec::as_slice))).await?;
     let map =
         context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
 

@@ -218,6 +218,7 @@ async fn open_job(context: &Arc<Context>, request: ApplyRequest) -> Result<(), A
         for document in documents.iter().filter(|document| is_known(&document.hash)) {
             blobs::keep(context, vec![(document.hash, document.bytes.clone())]).await?;
         }
+        super::newer_fields::check(context, &Vec::from_iter(documents.iter().map(|own| &own.bytes[..]))).await?;
         job::check(context, &documents).await?;
     }
     blobs::keep(context, documents.iter().map(|own| (own.hash, own.bytes.clone())).collect()).await?;

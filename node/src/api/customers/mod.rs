@@ -5,6 +5,7 @@ pub mod catalogue;
 pub mod documents;
 mod import;
 mod jobs;
+mod newer_fields;
 mod sign_up;
 pub(super) mod subscriptions;
 pub(super) mod texts;

@@ -58,7 +58,7 @@ impl BillsService {
 }
 
 /// When a call must be answered: the caller's own deadline less the way back, or the longest wait.
-fn deadline_of(metadata: &MetadataMap) -> Instant {
+pub(super) fn deadline_of(metadata: &MetadataMap) -> Instant {
     let stated = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(timeout_in);
     let wait = stated.map_or(CLOSE_WAIT, |stated| stated.saturating_sub(ANSWER_TIME).min(CLOSE_WAIT));
     Instant::now() + wait
@@ -114,7 +114,7 @@ impl Bills for BillsService {
 
     async fn refund(&self, request: Request<RefundRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
-        Ok(Response::new(close::refund(&self.0, request.into_inner(), deadline).await?))
+        Ok(Response::new(close::refund(&self.0, (request.into_inner(), None), deadline).await?))
     }
 
     async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {

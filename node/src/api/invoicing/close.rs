@@ -11,8 +11,10 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::billing::cycle::{BillingRun, Late, Status};
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
+use reckoner_shard::billing::refund::check_line;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -60,8 +62,13 @@ pub async fn extra(
     }
 }
 
-/// Pays back of a bill and waits for the document until `deadline`; without one, nothing of the bill is left.
-pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: Instant) -> Result<CloseReply, ApiError> {
+/// Credits a bill, or the charge of one of its lines, and waits for the credit note until `deadline`. Without one,
+/// nothing was left to credit.
+pub async fn refund(
+    context: &Arc<Context>,
+    (request, line): (RefundRequest, Option<u32>),
+    deadline: Instant,
+) -> Result<CloseReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
     let amount = request.amount.parse::<Money>();
     let amount = amount.map_err(|error| ApiError::invalid(format!("amount '{}': {error}", request.amount)))?;
@@ -81,9 +88,18 @@ pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: In
         let detail = format!("{} is a credit note and cannot be refunded; specify the original bill", request.number);
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
     }
+    if let Some(line) = line {
+        if read.view.machine == FIRST_MACHINE {
+            let detail = "a credit note for one line needs every node to run this release; finish the upgrade first";
+            return Err(ApiError::unavailable(detail));
+        }
+        let checked = check_line(&issued::body_of(context, &root, &bill).await?, line);
+        checked
+            .map_err(|why| Refusal::new(Reason::InvalidValue, format!("cannot credit {}: {why}", request.number)))?;
+    }
     let reference = if request.reference.is_empty() { request.reason.clone() } else { request.reference };
     let (payer, number) = (bill.envelope.payer.clone(), bill.envelope.number);
-    let cause = Cause::Refund(Refund { payer, number, amount, reason: request.reason, reference });
+    let cause = Cause::Refund(Refund { payer, number, amount, reason: request.reason, reference, line });
     let run = Command::StartBillingRun { root: root.clone(), cycle: bill.cycle, cause };
     made(context, &root, bill.cycle, &run, deadline).await
 }

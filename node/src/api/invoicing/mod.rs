@@ -5,6 +5,7 @@ mod bill_run;
 pub mod bills;
 mod close;
 mod explain;
+pub(super) mod invoices;
 pub mod issued;
 pub(super) mod overview;
 pub(super) mod papers;

@@ -9,13 +9,13 @@ use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Rate};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::body::bill::{Line, Source};
+use crate::billing::clauses::tax_lines::TaxLines;
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::{FoldError, FoldInput};
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
 use crate::contract::terms::Mechanism;
 use crate::pricing::order::Stage;
-use crate::pricing::rounding::RoundingRule;
 
 /// The text of a line by which an amount that comes back is worth as much as was paid.
 pub const AT_RATE_OF_THEN: &str = "at the exchange rate of then";
@@ -118,7 +118,7 @@ impl Terms<'_> {
 }
 
 /// Gives back the taxes of what comes back.
-pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &RoundingRule) -> Result<(), FoldError> {
+pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<'_>) -> Result<(), FoldError> {
     if draft.returned.is_empty() {
         return Ok(());
     }
@@ -131,40 +131,16 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &Roundin
             *base = base.checked_sub(amount).ok_or_else(overflow)?;
         }
     }
+    let mut tax_lines = TaxLines::new(input, exchange_of(input, draft.payer));
     for ((PaidTax { clause, text, share }, service, included), base) in bases {
         let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
         let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);
         let line = Line { id: 0, stage, item: None, source, quantity: None, rate, amount, pool: None, slice: None };
         let (payer, included, mut lines) = (draft.payer, Some(included).filter(|_| share < Rate::ZERO), Vec::new());
-        tax_lines(line, included, rounding, |line| lines.push(line)).ok_or_else(overflow)?;
+        tax_lines.add(line, included, |line| lines.push(line)).ok_or_else(overflow)?;
         for line in lines {
             draft.charge(payer, &service, &clause, line)?;
         }
     }
     Ok(())
-}
-
-/// Gives a line its tax, of its base at its rate. Where the base has taxes of `included` in it, a second line takes the
-/// same off again. A tax of nothing has no line. `None` on overflow.
-#[inline]
-pub(in crate::billing) fn tax_lines(
-    mut tax: Line,
-    included: Option<Rate>,
-    rounding: &RoundingRule,
-    mut take: impl FnMut(Line),
-) -> Option<()> {
-    let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };
-    tax.amount = rounding.share_within(*base, tax.rate?, included.unwrap_or_default())?;
-    match included {
-        _ if tax.amount.is_zero() => (),
-        None => take(tax),
-        Some(included) => {
-            let (clause, text) = (clause.clone(), text.clone());
-            let source = Source::Clause { clause, text, base: *base, tier: None, drawn: true };
-            *base = base.checked_sub(rounding.share_within(*base, included, included)?)?;
-            let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
-            [tax, within].into_iter().for_each(take);
-        }
-    }
-    Some(())
 }

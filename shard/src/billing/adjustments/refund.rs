@@ -1,23 +1,29 @@
-//! What of a bill is paid back (BILLING.md decision 16): a document of one line that names the bill. It is no part of
-//! what a cycle's bills sum to. Of what later bills would give back by themselves, a fee paid in advance, a
-//! pool of a contract year or a commitment's shortfall, and of a prepayment that is not used up, it notes what it has
-//! paid back already, so that nothing is paid back twice.
+//! Credit notes (BILLING.md decision 16). A credit note reverses a share of named charges of one bill, with their
+//! taxes. It is no part of what a cycle's bills sum to. It also notes its share of the charges that later bills can
+//! reverse, such as a fee paid in advance, so that nothing is credited twice.
 
+mod allocation;
+mod amounts;
 mod charges;
+mod moves;
+mod open_amounts;
 mod v1;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use self::allocation::{Allocation, chosen_charge};
+pub use self::allocation::{LineError, check_line};
+use self::amounts::append_unallocated;
 use self::charges::{can_return, reversed_charges, reversed_gross};
-use super::refunded_taxes::RefundedTaxes;
+pub(in crate::billing) use self::moves::add_moves;
+use self::open_amounts::{is_proration_credit, transferred_credits};
 use crate::base::money::{Money, checked_sum};
-use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::body::bill::{BalanceChange, BillBody, FIRST_MACHINE, Line, RefundedBill, Source};
+use crate::base::wide::Rounding;
+use crate::billing::body::bill::{BalanceChange, BillBody, FIRST_MACHINE, RefundedBill};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::invoicing::kind::Refund;
 use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::pricing::order::Stage;
 
 /// The text of a line that keeps what refunds have paid back before.
 pub const ALREADY_REFUNDED: &str = "already refunded";
@@ -30,10 +36,9 @@ pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: 
     refund_under(billed.machine, billed, others, posted, asked)
 }
 
-/// The refund of a bill, in its currency: cut to what the bill's payable leaves after its earlier refunds and after
-/// what other bills have given back of it, and to what all bills that its payer has of the cycle leave in the same way.
-/// `others`: those of the cycle but this one, corrections and refunds. `posted`: what all bills and refunds have
-/// posted. `machine`: the version whose rules apply. `None` where nothing is left.
+/// The credit note for a bill, in its currency. It is cut to the open charges of the bill, and to those of all bills
+/// that its payer has of the cycle. `others`: the payer's other bills and credit notes of the cycle. `posted`: what all
+/// documents have posted. `machine`: the version whose rules apply. `None` if nothing is left.
 pub fn refund_under(
     machine: u32,
     billed: &BillBody,
@@ -41,55 +46,86 @@ pub fn refund_under(
     posted: &Balances,
     asked: &Refund,
 ) -> Option<BillBody> {
-    let of = body_hash(&encode(billed));
-    let of_bill = |own: &&BillBody| own.refund.as_ref().is_some_and(|own| own.body == of && own.number == asked.number);
-    // Refunds are below zero.
-    let beside = |others: Vec<&BillBody>, posted| {
-        let charges = reversed_charges(billed, &others, posted)?;
-        let reversed = match machine {
-            FIRST_MACHINE => v1::reversed_gross(billed, &others, &charges)?,
-            _ => reversed_gross(billed, &charges)?,
-        };
-        checked_sum(others.iter().map(|own| own.payable))?.checked_sub(reversed)
-    };
     let before_set_off = with_set_off(posted, others)?;
-    let of_bill = beside(others.iter().filter(of_bill).collect(), &before_set_off)?;
-    let left = billed.payable.checked_add(of_bill.min(beside(others.iter().collect(), posted)?))?;
+    let own_notes: Vec<&BillBody> = others.iter().filter(is_of_bill(billed, asked.number)).collect();
+    let of_cycle = open_total(machine, billed, &Vec::from_iter(others), posted)?;
+    let left = open_total(machine, billed, &own_notes, &before_set_off)?.min(of_cycle);
+    let header = |amount: Money| credit_note(machine, billed, asked, (amount, left));
     let amount = asked.amount.min(left);
-    if amount <= Money::ZERO {
-        return None;
+
+    let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted]);
+    let allocation = (machine > FIRST_MACHINE).then(|| Allocation::new(billed, open()?, posted)).flatten();
+    let Some(allocation) = allocation else {
+        let mut note = header(amount).filter(|_| asked.line.is_none())?;
+        append_unallocated(&mut note, asked.number, -amount);
+        return Some(BillBody { balances: v1::postings(billed, amount, posted)?, ..note });
+    };
+
+    let chosen = asked.line.map(|line| chosen_charge(billed, line)).transpose().ok()?;
+    let amount = chosen.as_ref().map_or(amount, |charge| amount.min(allocation.gross_of(charge)));
+    let mut note = header(amount)?;
+    let taken = match &chosen {
+        Some(charge) => allocation.take_from(charge, amount),
+        None => allocation.take(amount, amount == left)?,
+    };
+    note.balances = allocation.postings(&taken, chosen.as_ref(), posted)?;
+    taken.append_as_credits(&mut note, asked.number)?;
+    if note.lines.is_empty() {
+        append_unallocated(&mut note, asked.number, -amount);
+    }
+    Some(note)
+}
+
+/// Tells the credit notes of one bill among other documents.
+fn is_of_bill(billed: &BillBody, number: u64) -> impl Fn(&&BillBody) -> bool + use<> {
+    let hash = body_hash(&encode(billed));
+    move |own| own.refund.as_ref().is_some_and(|own| own.body == hash && own.number == number)
+}
+
+/// The amount that can still be credited of a bill and some `others` of its cycle. `None` on overflow.
+fn open_total(machine: u32, billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Money> {
+    let documents = || std::iter::once(billed).chain(others.iter().copied());
+    let payable = checked_sum(documents().map(|own| own.payable))?;
+    let reversals = reversed_charges(billed, others, posted, machine > FIRST_MACHINE)?;
+    if machine == FIRST_MACHINE {
+        return payable.checked_sub(v1::reversed_gross(billed, others, &reversals)?);
     }
 
-    // The refund takes the header of the bill and has one negative line.
-    let line = Line {
-        id: 1,
-        stage: Stage::Rounding,
-        item: None,
-        source: Source::Refund { number: asked.number },
-        quantity: None,
-        rate: None,
-        amount: -amount,
-        pool: None,
-        slice: None,
+    let set_offs = documents().map(set_off).collect::<Option<Vec<Money>>>()?;
+    payable.checked_add(checked_sum(set_offs)?)?.checked_sub(reversed_gross(billed, &reversals)?)
+}
+
+/// The part of a bill's charges that its proration credits for earlier cycles have paid, in its currency. It can be
+/// credited like the payable. `None` on overflow.
+pub(in crate::billing) fn set_off(bill: &BillBody) -> Option<Money> {
+    let is_credit = is_proration_credit(bill);
+    let credits = checked_sum(bill.lines.iter().filter(|line| is_credit(line)).map(|line| -line.amount))?;
+    let credits = bill.exchange.as_ref().map_or(Some(credits), |own| own.converted(credits))?;
+    let credits = credits.round(bill.currency.minor_unit() as i32, Rounding::HalfUp)?;
+    credits.checked_sub(reversed_gross(bill, &transferred_credits(bill))?)
+}
+
+/// A credit note without lines, under the header of its bill. `None` unless the amount is above zero.
+fn credit_note(machine: u32, billed: &BillBody, asked: &Refund, (amount, left): (Money, Money)) -> Option<BillBody> {
+    let refund = RefundedBill {
+        number: asked.number,
+        body: body_hash(&encode(billed)),
+        asked: asked.amount,
+        left: left.checked_sub(amount).filter(|_| amount > Money::ZERO)?,
+        reason: Arc::from(asked.reason.as_str()),
+        reference: Arc::from(asked.reference.as_str()),
     };
-    let (items, pools, unpriced) = Default::default();
+    let (items, pools, lines, unpriced, balances) = Default::default();
     Some(BillBody {
         machine,
         difference: None,
         exchange: None,
-        refund: Some(RefundedBill {
-            number: asked.number,
-            body: of,
-            asked: asked.amount,
-            left: left.checked_sub(amount)?,
-            reason: Arc::from(asked.reason.as_str()),
-            reference: Arc::from(asked.reference.as_str()),
-        }),
+        refund: Some(refund),
         items,
         pools,
-        lines: vec![line],
+        lines,
         unpriced,
-        balances: noted(billed, amount, posted)?,
+        balances,
         total: -amount,
         already_refunded: Money::ZERO,
         payable: -amount,
@@ -109,9 +145,9 @@ fn with_set_off(posted: &Balances, others: &[BillBody]) -> Option<Balances> {
     Some(balances)
 }
 
-/// What a refund pays back of what may still come back or pay for something. It does not say which charges it is for:
-/// so it counts first as that. `None` on overflow.
-fn noted(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<BalanceChange>> {
+/// The amounts of a bill that may still come back or pay for something, by the balance that notes credit notes against
+/// them, and in the order in which a credit note takes them. `None` on overflow.
+fn open_balances(billed: &BillBody, posted: &Balances) -> Option<Vec<(BalanceKey, Money)>> {
     let mut open: Vec<(BalanceKey, Money)> = Vec::new();
     for own in billed.balances.iter().filter(can_return).filter(|own| own.change > Money::ZERO) {
         let key = own.key.refunded();
@@ -126,21 +162,17 @@ fn noted(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<Bala
         *sum = sum.checked_sub(unmet)?.max(Money::ZERO);
     }
     open.extend(purchases(billed, posted)?);
+    Some(open)
+}
 
-    let worth = multiply_divide(amount.0, untaxed(billed)?.0, billed.payable.0, Rounding::HalfUp)?;
-    let mut left = worth.max(0);
-    let mut noted = Vec::new();
-    let change_of =
-        |(key, change)| BalanceChange { before: posted.get(&key).copied().unwrap_or_default(), key, change };
-    for (key, open) in open {
-        let change = Money(open.0.min(left));
-        left -= change.0;
-        noted.extend((!change.is_zero()).then(|| change_of((key, change))));
-    }
-    for own in noted.clone() {
-        noted.extend(RefundedTaxes::of_refund(billed, &own, posted)?.balances(&own.key).map(change_of));
-    }
-    Some(noted)
+/// The postings that note a net amount against open balances, one after the other.
+fn noted(mut net: Money, open: impl Iterator<Item = (BalanceKey, Money)>, posted: &Balances) -> Vec<BalanceChange> {
+    let note = |(key, open): (BalanceKey, Money)| {
+        let change = open.min(net).max(Money::ZERO);
+        net.0 -= change.0;
+        BalanceChange { before: posted.get(&key).copied().unwrap_or_default(), key, change }
+    };
+    open.map(note).filter(|own| !own.change.is_zero()).collect()
 }
 
 /// What no refund has paid back yet of each prepayment that a bill charged: first what it could still pay for, then
@@ -158,12 +190,6 @@ fn purchases(billed: &BillBody, posted: &Balances) -> Option<Vec<(BalanceKey, Mo
         open.extend([(unused, left), (used, whole.checked_sub(left)?)]);
     }
     Some(open)
-}
-
-/// What a bill charges before taxes. `None` on overflow.
-fn untaxed(billed: &BillBody) -> Option<Money> {
-    let taxes = billed.lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| line.amount);
-    billed.total.checked_sub(checked_sum(taxes)?)
 }
 
 /// What bills have posted, as a fold of one cycle knows it.

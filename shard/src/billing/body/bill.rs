@@ -9,7 +9,7 @@ use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, GroupName, M
 use crate::base::money::{Money, Quantity, Rate, print_scaled};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{Posting, post};
-use crate::contract::balance::BalanceKey;
+use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
@@ -184,7 +184,7 @@ pub struct Line {
     /// From 1: its place in the bill.
     pub id: u32,
     pub stage: Stage,
-    /// Index of the series that it belongs to; `None` only on the lines of rounding and of a refund.
+    /// Index of the series that it belongs to; `None` only on the line of rounding and on some lines of credit notes.
     pub item: Option<u32>,
     pub source: Source,
     pub quantity: Option<Quantity>,
@@ -216,7 +216,7 @@ pub enum Source {
     Clause { clause: ClauseId, text: Arc<str>, base: Money, tier: Option<Tier>, drawn: bool },
     /// From the exact total to the payable.
     Rounding,
-    /// Paid back of the payer's bill of that number.
+    /// Credits the line's charge on the payer's bill of that number. Without an item it credits the bill as a whole.
     Refund { number: u64 },
 }
 
@@ -398,6 +398,24 @@ impl BillBody {
     /// The currency of lines and exact total.
     pub fn priced_in(&self) -> Currency {
         self.exchange.as_ref().map_or(self.currency, |exchange| exchange.from)
+    }
+
+    /// The lines that rating made: all before [`BillBody::credit_lines`].
+    pub fn rated_lines(&self) -> &[Line] {
+        let first_credit = self.lines.iter().position(|line| matches!(line.source, Source::Refund { .. }));
+        &self.lines[..first_credit.unwrap_or(self.lines.len())]
+    }
+
+    /// All lines of a credit note. Of a further bill, the lines that move earlier credit notes to other charges; those
+    /// add up to zero.
+    pub fn credit_lines(&self) -> &[Line] {
+        &self.lines[self.rated_lines().len()..]
+    }
+
+    /// The postings by which the first bill of a cycle transfers credit notes from an old fee to a new one.
+    pub(crate) fn transferred_credits(&self) -> impl Iterator<Item = &BalanceChange> {
+        let is_first = self.refund.is_none() && self.difference.is_none();
+        self.balances.iter().filter(move |own| is_first && own.key.kind == BalanceKind::Refunded && own.change.0 > 0)
     }
 
     /// The line of that id.

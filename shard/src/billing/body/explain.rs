@@ -240,17 +240,22 @@ fn sentence(body: &BillBody, line: &Line) -> String {
         Source::Rounding => {
             format!("{start}: rounds the exact total {} to the payable {}", money(body.total), money(body.charged()))
         }
-        Source::Refund { number } => match &body.refund {
-            Some(refund) => format!(
-                "{start}: pays back of bill {}, as {} were asked for: {} (refund {}); {} of the bill are not paid back",
-                bill_number(&body.payer, *number),
-                money(refund.asked),
-                refund.reason,
-                refund.reference,
-                money(refund.left)
-            ),
-            None => format!("{start}: pays back of bill {}", bill_number(&body.payer, *number)),
-        },
+        Source::Refund { number } => {
+            let charge = body.item(line).map(|item| format!(" charge {}", item.sku)).unwrap_or_default();
+            match &body.refund {
+                Some(refund) => format!(
+                    "{start}: pays back{charge} of bill {}, as {} were asked for: {} (refund {}); {} of the bill are not paid back",
+                    bill_number(&body.payer, *number),
+                    money(refund.asked),
+                    refund.reason,
+                    refund.reference,
+                    money(refund.left)
+                ),
+                None if charge.is_empty() => format!("{start}: offsets the amount that was already refunded"),
+                None if line.amount > Money::ZERO => format!("{start}: moves earlier credit notes off{charge}"),
+                None => format!("{start}: moves earlier credit notes to{charge}"),
+            }
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub mod stage_commitment;
 pub mod stage_rate;
 pub(super) mod stage_tax;
 pub mod stage_waiver;
+pub(super) mod tax_lines;
 
 #[cfg(test)]
 mod clause_test;

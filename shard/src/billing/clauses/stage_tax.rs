@@ -7,9 +7,10 @@ use smol_str::SmolStr;
 
 use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
+use super::tax_lines::TaxLines;
 use crate::base::money::{Money, Rate};
 use crate::base::text::compare_texts;
-use crate::billing::adjustments::paid_terms::tax_lines;
+use crate::billing::adjustments::paid_terms::exchange_of;
 use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::Line;
 use crate::billing::draft::{Draft, Terms};
@@ -19,7 +20,6 @@ use crate::contract::scope::Subject;
 use crate::contract::tax::Tax;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
-use crate::pricing::rounding::RoundingRule;
 
 impl Terms<'_> {
     pub(in crate::billing) fn tax(
@@ -44,6 +44,7 @@ impl Terms<'_> {
                 add_tax_bases((clause, tax), &taxes, charges, &mut bases)
             };
             added.ok_or_else(|| overflow(clause))?;
+            let mut lines = TaxLines::new(self.input, exchange_of(self.input, payer));
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let add = |line: Line| {
@@ -51,7 +52,7 @@ impl Terms<'_> {
                     let item = draft.charged_item((payer, service, &clause.id), line.stage, dimensions);
                     added = std::mem::replace(&mut added, Ok(())).and(draft.add(item, line));
                 };
-                base.lines((clause, tax), &self.catalogue.rounding, add).ok_or_else(|| overflow(clause))?;
+                base.lines((clause, tax), &mut lines, add).ok_or_else(|| overflow(clause))?;
                 added?;
             }
         }
@@ -133,12 +134,12 @@ fn add_to_base(
 }
 
 impl TaxBase {
-    /// Hands its lines to `take`. The sum is rounded once. `None` on overflow.
+    /// Hands its lines to `take`. `None` on overflow.
     #[inline]
-    pub fn lines(&self, (clause, tax): (&Clause, &Tax), rounding: &RoundingRule, take: impl FnMut(Line)) -> Option<()> {
+    pub fn lines(&self, (clause, tax): (&Clause, &Tax), lines: &mut TaxLines, take: impl FnMut(Line)) -> Option<()> {
         let (rate, text) = (Some(tax.rates[self.rate].share), Some(tax.rates[self.rate].text.clone()));
         let line = derived(clause, DerivedLine { base: self.amount, rate, text, ..DerivedLine::default() });
-        tax_lines(line, self.within, rounding, take)
+        lines.add(line, self.within, take)
     }
 }
 

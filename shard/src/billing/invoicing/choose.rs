@@ -10,6 +10,7 @@ use crate::base::time::Timestamp;
 use crate::billing::bill_builder::{item_of, round};
 use crate::billing::body::bill::{BalanceChange, BillBody, Item, Line, Source};
 use crate::billing::clauses::stage_tax::{TaxBases, add_tax_bases};
+use crate::billing::clauses::tax_lines::{TaxLines, converted_payable};
 use crate::billing::draft::Charge;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::contract::balance::BalanceKind;
@@ -79,8 +80,9 @@ fn taxes_of_prepayments(
         let Mechanism::Tax(tax) = &clause.mechanism else { continue };
         let mut bases = TaxBases::new();
         add_tax_bases((clause, tax), &taxes, lines.iter().filter_map(charge), &mut bases)?;
+        let mut tax_lines = TaxLines::new(input, body.exchange.clone());
         for base in &bases {
-            base.lines((clause, tax), &input.catalogue.rounding, |line| {
+            base.lines((clause, tax), &mut tax_lines, |line| {
                 let series = SeriesKey::new(body.payer.clone(), &*base.service, clause.id.as_str(), "", "", Vec::new());
                 all.push((item_of(Charge { series, clause: clause.id.clone(), stage: Stage::Tax }), line));
             })?;
@@ -120,7 +122,7 @@ fn only(input: &FoldInput<'_>, body: &BillBody, lines: &[&Line], taxes: Vec<(Ite
 
     let total = checked_sum(own.iter().map(|line| line.amount))?;
     let payable = match &body.exchange {
-        Some(exchange) => exchange.payable(total, input.catalogue.rounding.mode)?,
+        Some(exchange) => converted_payable(input, exchange, (total, &own))?,
         None => round(total, &input.catalogue.rounding, &mut own)?,
     };
 

@@ -11,9 +11,10 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
+use crate::billing::adjustments::refund::{add_moves, set_off};
 use crate::billing::body::bill::{
-    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, Source, Tier,
-    UnpricedReason, UnpricedUsage, drawn,
+    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
+    Source, Tier, UnpricedReason, UnpricedUsage, drawn,
 };
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{FoldError, FoldInput};
@@ -115,7 +116,7 @@ impl<'a> Sums<'a> {
         }
 
         let mut charges = Vec::with_capacity(body.lines.len());
-        for line in &body.lines {
+        for line in body.rated_lines() {
             let item = line.item.map(|item| items[item as usize]);
             let at = self.charge_positions.of(charge(body, line, item), charges.len());
             if at == self.charges.len() {
@@ -131,11 +132,12 @@ impl<'a> Sums<'a> {
     }
 
     /// The charges that changed as lines, with their items. Lines, items and slices get new numbers.
-    fn into_lines(self, stages: &[Stage]) -> (Vec<Item>, Vec<Line>) {
+    fn into_lines(self, stages: &[Stage], machine: u32) -> (Vec<Item>, Vec<Line>) {
         // Stable: within a stage the new bill's order, then what only earlier bills had.
         let has_changed = |at: &usize| {
-            let sum = &self.charges[*at].numbers;
-            !sum.amount.is_zero() || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
+            let ChargeSum { line, numbers: sum, .. } = &self.charges[*at];
+            let has_tax_base = line.stage == Stage::Tax && !sum.base.is_zero() && machine > FIRST_MACHINE;
+            !sum.amount.is_zero() || has_tax_base || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
         };
         let mut order: Vec<usize> = (0..self.charges.len()).filter(has_changed).collect();
         let place = |stage: Stage| stages.iter().position(|own| *own == stage).unwrap_or(usize::MAX);
@@ -227,6 +229,9 @@ pub(crate) fn further_with_hashes(
             let payable = beside_refunds(&further, billed, refunds).ok_or_else(overflow)?;
             further.already_refunded = payable.checked_sub(further.payable).ok_or_else(overflow)?;
             further.payable = payable;
+            if further.machine > FIRST_MACHINE {
+                add_moves(&mut further, &[&billed[..], refunds].concat());
+            }
         }
         Ok(further)
     };
@@ -245,7 +250,12 @@ fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) 
     let refunded = checked_sum(refunds.iter().map(|refund| refund.payable))?;
     let cost = checked_sum(billed.iter().map(|bill| bill.charged()))?.checked_add(body.payable)?;
     let paid = checked_sum(billed.iter().map(|bill| bill.payable))?.checked_add(refunded)?;
-    after_refunds(cost, refunded)?.checked_sub(paid)
+
+    // Charges that a proration credit has paid can be refunded too.
+    let set_offs =
+        billed.iter().filter(|_| refunds.iter().any(|own| own.machine > FIRST_MACHINE)).map(|bill| set_off(bill));
+    let set_off = checked_sum(set_offs.collect::<Option<Vec<Money>>>()?)?;
+    after_refunds(cost.checked_add(set_off)?, refunded)?.checked_sub(set_off)?.checked_sub(paid)
 }
 
 /// What a payer pays in all for a cycle that costs so much, where its refunds come to `refunded`, zero or less.
@@ -327,7 +337,7 @@ fn subtract(
             return Err(FoldError::OtherCurrency { payer: now.payer.clone() });
         }
     }
-    let (items, lines) = sums.into_lines(&now.stages);
+    let (items, lines) = sums.into_lines(&now.stages, now.machine);
 
     // A balance moves only by what the earlier bills have not posted.
     let mut balances: BTreeMap<_, _> = now.balances.iter().map(|own| (&own.key, own.clone())).collect();

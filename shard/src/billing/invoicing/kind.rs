@@ -3,6 +3,7 @@
 
 use crate::base::id::AccountId;
 use crate::base::money::Money;
+use crate::contract::currency::PAYABLE_MAX;
 
 /// What a bill is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -95,7 +96,12 @@ pub struct Refund {
     pub reason: String,
     /// Names the refund among those of the bill, so that asking again pays nothing twice.
     pub reference: String,
+    /// The line of the bill whose charge alone is credited. From machine version 2 on.
+    pub line: Option<u32>,
 }
+
+/// The amount of a refund that asks for everything: 10^25, the largest payable.
+pub const ALL_THAT_IS_OPEN: Money = PAYABLE_MAX;
 
 /// Bytes of a reason and of a reference: a sentence, not a letter.
 pub const REFUND_TEXT_MAX: usize = 500;

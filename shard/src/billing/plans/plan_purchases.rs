@@ -5,7 +5,7 @@ use super::plan_terms::expand;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::Timestamp;
-use crate::billing::body::bill::{BillBody, Line, Source};
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::difference::further;
@@ -15,11 +15,19 @@ use crate::contract::terms::{Contract, Mechanism};
 use crate::pricing::document_fee::{FeeDue, FeePeriod};
 use crate::pricing::order::Stage;
 
-/// The purchase bills of a contract that bills a plan at once; `None` of any other. `earlier` are the cycle's bills.
+/// The purchase bills of a contract that bills a plan or a fee at once; `None` of any other. Machine version 1 billed a
+/// fee outside a plan without its discounts and taxes. `earlier` are the cycle's bills.
 pub fn plan_purchases(input: &FoldInput<'_>, earlier: &[BillBody]) -> Option<Result<Vec<BillBody>, FoldError>> {
-    let contract =
-        input.contract.filter(|own| own.is_in_force(input.cycle) && own.plans().any(|(own, _)| own.at_once))?;
-    let (whole, _) = expand(contract, input.catalogue, input.hierarchy, input.cycle)?;
+    let contract = input.contract.filter(|own| own.is_in_force(input.cycle))?;
+    let expanded = || expand(contract, input.catalogue, input.hierarchy, input.cycle).map(|(whole, _)| whole);
+    let whole = match input.machine {
+        FIRST_MACHINE => contract.plans().any(|(own, _)| own.at_once).then(expanded)??,
+        _ => contract
+            .subscriptions
+            .iter()
+            .any(|own| own.at_once)
+            .then(|| expanded().unwrap_or_else(|| contract.clone()))?,
+    };
     let bought = only(input, &whole, |own| own.at_once);
     let is_beside = |line: &Line| match &line.source {
         Source::Fee { subscription, .. } => subscribes(&whole, subscription) && !subscribes(&bought, subscription),

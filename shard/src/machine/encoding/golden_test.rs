@@ -117,7 +117,7 @@ fn history() -> Vec<TestShard> {
     store.close("2024-10");
     store.run_for("2024-09", Cause::Late);
     let (amount, reason) = ("0.5".parse().unwrap(), "outage".to_owned());
-    let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason };
+    let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason, line: None };
     assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
 
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();

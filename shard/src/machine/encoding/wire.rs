@@ -291,6 +291,8 @@ pub struct Cause {
     pub reason: String,
     #[prost(string, tag = "7")]
     pub reference: String,
+    #[prost(uint32, optional, tag = "8")]
+    pub line: Option<u32>,
 }
 
 /// The versions that a cycle is billed with.

@@ -130,6 +130,7 @@ pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
             number: refund.number,
             reason: refund.reason.clone(),
             reference: refund.reference.clone(),
+            line: refund.line,
             ..kind(7)
         },
     }
@@ -149,6 +150,7 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
             amount: money_from_wire(&cause.amount)?,
             reason: cause.reason.clone(),
             reference: cause.reference.clone(),
+            line: cause.line,
         }),
         kind => return Err(format!("a billing run has the unknown cause {kind}")),
     })

@@ -74,7 +74,14 @@ fn what_was_done_to_a_stored_month_is_not_done_twice() {
     live(&mut store, 4);
     let (root, september) = (account("acme"), cycle("2024-09"));
     let (reason, reference) = ("outage".to_owned(), "r1".to_owned());
-    let cause = Cause::Refund(Refund { payer: root.clone(), number: 1, amount: money(&["4"])[0], reason, reference });
+    let cause = Cause::Refund(Refund {
+        payer: root.clone(),
+        number: 1,
+        amount: money(&["4"])[0],
+        reason,
+        reference,
+        line: None,
+    });
     assert_eq!(store.run_for("2024-09", cause.clone()), money(&["-4"]));
     live(&mut store, 1);
 

@@ -461,6 +461,7 @@ fn cause(draw: &mut Draw) -> Cause {
             amount: money(draw),
             reason: draw.of(&["", "a reason", LONG]).repeat(draw.of(&[1, 5])),
             reference: draw.of(&["", "r-1", "r-2"]).to_owned(),
+            line: None,
         }),
     }
 }

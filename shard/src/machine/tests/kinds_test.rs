@@ -43,6 +43,7 @@ fn refund_of(number: u64, amount: &str, reference: &str) -> Cause {
         amount: amount.parse().unwrap(),
         reason: "a broken promise".to_owned(),
         reference: reference.to_owned(),
+        line: None,
     })
 }
 
@@ -149,8 +150,8 @@ fn purchases_are_bills_of_their_own_and_the_close_has_the_rest() {
     store.push("2024-09", 200);
     store.contract(&format!(r#""clauses":[{clauses}],"subscriptions":[{bought}]"#));
     assert_eq!(store.due("2024-09-10"), due("2024-09", Cause::Purchases));
-    // 100 + 30, before the discount.
-    assert_eq!(store.run_for("2024-09", Cause::Purchases), money(&["130"]));
+    // 100 + 30, less the discount.
+    assert_eq!(store.run_for("2024-09", Cause::Purchases), money(&["117"]));
     assert_eq!(store.due("2024-09-10T23:00:00Z"), None, "looked at once a day");
     store.contract(&format!(r#""clauses":[{clauses}],"subscriptions":[{bought},{later}]"#));
     assert_eq!(store.due("2024-09-10T23:00:00Z"), due("2024-09", Cause::Purchases), "or when the contract is new");
@@ -159,17 +160,16 @@ fn purchases_are_bills_of_their_own_and_the_close_has_the_rest() {
     assert_eq!(store.due("2024-09-10T23:00:00Z"), None);
     assert_eq!(store.due("2024-09-20"), due("2024-09", Cause::Purchases));
     store.shard.stamp = time("2024-09-20");
-    assert_eq!(store.run_for("2024-09", Cause::Purchases), money(&["100"]));
+    assert_eq!(store.run_for("2024-09", Cause::Purchases), money(&["90"]));
     // What is bought in October does not wait until September is closed.
     store.shard.stamp = time("2024-10-01");
     assert_eq!(store.due("2024-10-01"), due("2024-10", Cause::Purchases));
-    assert_eq!(store.run_for("2024-10", Cause::Purchases), money(&["30"]));
-    // Usage 2, fees 100 + 30 + 100 + 100 = 330 less 10 percent = 297; billed are 230: 2 + 297 - 230.
-    assert_eq!(store.close("2024-09"), money(&["69"]));
+    assert_eq!(store.run_for("2024-10", Cause::Purchases), money(&["27"]));
+    // Usage 2, fees 100 + 30 + 100 + 100 = 330 less 10 percent = 297; billed are 207: 2 + 297 - 207.
+    assert_eq!(store.close("2024-09"), money(&["92"]));
     store.restart();
-    // October: 30 less 3, of which 30 are billed: a credit memo.
-    assert_eq!(store.close("2024-10"), money(&["-3"]));
-    let expected = [(1, "purchase", "130"), (2, "purchase", "100"), (4, "anniversary", "69")];
+    assert_eq!(store.close("2024-10"), money(&[]), "October's fee is billed already");
+    let expected = [(1, "purchase", "117"), (2, "purchase", "90"), (4, "anniversary", "92")];
     assert_eq!(store.listed("2024-09"), expected.map(|(number, kind, payable)| (number, kind, payable.to_owned())));
 }
 

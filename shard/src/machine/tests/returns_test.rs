@@ -36,6 +36,7 @@ fn refund(store: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
         amount: amount.parse().unwrap(),
         reason: "asked for".to_owned(),
         reference: format!("r{}", bills.len()),
+        line: None,
     };
     store.run_for(name, Cause::Refund(asked))
 }
@@ -521,6 +522,7 @@ fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
         amount: "92".parse().unwrap(),
         reason: "asked for".to_owned(),
         reference: "first".to_owned(),
+        line: None,
     };
     assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-92"]));
 }

@@ -27,7 +27,14 @@ fn volume() -> Value {
 fn refund(store: &mut TestBillStore, month: &str, amount: &str) -> Vec<Money> {
     let (number, ..) = store.listed(month)[0];
     let (payer, reference) = (account("acme"), format!("{month} {amount}"));
-    let asked = Refund { payer, number, amount: amount.parse().unwrap(), reason: "asked for".to_owned(), reference };
+    let asked = Refund {
+        payer,
+        number,
+        amount: amount.parse().unwrap(),
+        reason: "asked for".to_owned(),
+        reference,
+        line: None,
+    };
     store.run_for(month, Cause::Refund(asked))
 }
 

@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::model::currency::Exchange;
 use crate::model::draft::{Draft, Item, in_scope};
-use crate::model::exact::{Exact, whole};
-use crate::model::rounding::payable_of;
-use crate::model::series::{list, number};
+use crate::model::exact::{Exact, rounded, rounded_by, whole};
+use crate::model::rounding::{SCALE, payable_of};
+use crate::model::series::{list, number, text};
+
+/// How the bill of a payer is converted.
+type ExchangeOf<'a> = &'a dyn Fn(&str) -> Option<Exchange>;
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let is_of = |mechanism: &str, item: &Item| {
@@ -21,14 +25,14 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         !is_returned && !is_of("tax", own)
     };
     let charges = draft.items.iter().enumerate().filter(is_taxed).map(|(item, own)| (own, draft.net(item)));
-    for (payer, service, tax) in by_service(draft.catalogue, clause, charges) {
-        draft.charge_as(clause, &payer, &service, tax);
+    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges) {
+        draft.charge_tax(clause, &payer, &service, tax);
     }
 }
 
 /// Payer, service and amount of each tax on some charges.
 pub fn by_service<'i>(
-    catalogue: &Value,
+    (catalogue, exchange): (&Value, ExchangeOf<'_>),
     clause: &Value,
     charges: impl Iterator<Item = (&'i Item, Exact)>,
 ) -> Vec<(String, String, Exact)> {
@@ -38,7 +42,43 @@ pub fn by_service<'i>(
         *bases.entry((own.member.payer.clone(), rate, own.series.service.clone())).or_insert_with(|| whole(0)) +=
             amount;
     }
-    let tax =
-        |rate: usize, base: Exact| payable_of(catalogue, &(base * number(&rates[rate]["percent"], "0") / whole(100)));
-    bases.into_iter().map(|((payer, rate, service), base)| (payer, service, tax(rate, base))).collect()
+    let mut taxes = Taxes::default();
+    let tax = |((payer, rate, service), base): ((String, usize, String), Exact)| {
+        let (name, share) = (text(&rates[rate]["name"], ""), number(&rates[rate]["percent"], "0") / whole(100));
+        let tax = taxes.add((catalogue, exchange(&payer)), format!("{payer} {name}"), &share, base);
+        (payer, service, tax)
+    };
+    bases.into_iter().map(tax).collect()
+}
+
+/// The bases of each rate so far.
+#[derive(Default)]
+pub struct Taxes(BTreeMap<(String, Exact), Exact>);
+
+impl Taxes {
+    /// The tax on one more service, in the currency of the price list. It is rounded in that of the bill. If a rate is
+    /// rounded once, this is by how much its tax grows.
+    pub fn add(
+        &mut self,
+        (catalogue, exchange): (&Value, Option<Exchange>),
+        name: String,
+        share: &Exact,
+        base: Exact,
+    ) -> Exact {
+        let tax = |base: &Exact| match &exchange {
+            Some(own) => {
+                let mode = text(&catalogue["rounding"]["mode"], "half_up");
+                let converted = rounded_by(&(rounded(&(base * &own.rate), SCALE) * share), own.decimals, mode);
+                rounded(&(converted / &own.rate), SCALE)
+            }
+            None => payable_of(catalogue, &(base * share)),
+        };
+        if catalogue["rounding"]["tax"] != "per_rate" {
+            return tax(&base);
+        }
+        let sum = self.0.entry((name, share.clone())).or_insert_with(|| whole(0));
+        let before = tax(sum);
+        *sum += base;
+        tax(sum) - before
+    }
 }

@@ -17,6 +17,8 @@ type Balances = BTreeMap<BalanceKey, Money>;
 
 /// A charge that was paid in money and that later bills can reverse.
 pub(super) struct Charge {
+    /// The balance that records it.
+    pub key: BalanceKey,
     /// The part that later bills have paid back in money, in the catalogue's currency and as it was priced: with taxes
     /// that are included in the price, and without those that are added to it.
     pub reversed: Money,
@@ -30,8 +32,14 @@ pub(super) fn can_return(posting: &&BalanceChange) -> bool {
 }
 
 /// The reversible charges of `billed` and of `others`, which are bills and refunds of the same payer and cycle.
-/// `posted` has the postings of all documents so far. `None` on overflow.
-pub(super) fn reversed_charges(billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Vec<Charge>> {
+/// `posted` has the postings of all documents so far. Machine version 1 did not count the credit notes that were
+/// transferred to a fee, which `with_transfers` does. `None` on overflow.
+pub(super) fn reversed_charges(
+    billed: &BillBody,
+    others: &[&BillBody],
+    posted: &Balances,
+    with_transfers: bool,
+) -> Option<Vec<Charge>> {
     let (refunds, bills): (Vec<&BillBody>, Vec<&BillBody>) =
         std::iter::once(billed).chain(others.iter().copied()).partition(|own| own.refund.is_some());
     let balance = |key: &BalanceKey| posted.get(key).copied().unwrap_or_default();
@@ -46,7 +54,9 @@ pub(super) fn reversed_charges(billed: &BillBody, others: &[&BillBody], posted: 
     for (key, amount) in charged.into_iter().filter(|(_, amount)| *amount > Money::ZERO) {
         let refunded = key.refunded();
         if !absorbed.contains_key(&refunded) {
-            let postings = refunds.iter().flat_map(|refund| &refund.balances).filter(|own| own.key == refunded);
+            let transfers = bills.iter().filter(|_| with_transfers).flat_map(|bill| bill.transferred_credits());
+            let postings = refunds.iter().flat_map(|refund| &refund.balances).chain(transfers);
+            let postings = postings.filter(|own| own.key == refunded);
             let sum = checked_sum(postings.map(|own| own.change))?.checked_sub(balance(&refunded))?;
             absorbed.insert(refunded.clone(), sum.max(Money::ZERO));
         }
@@ -54,7 +64,7 @@ pub(super) fn reversed_charges(billed: &BillBody, others: &[&BillBody], posted: 
         let whole = amount.checked_sub(balance(&key).clamp(Money::ZERO, amount))?;
         let own = whole.min(*unassigned);
         *unassigned = unassigned.checked_sub(own)?;
-        charges.push(Charge { reversed: whole.checked_sub(own)?, taxes: taxes_of(posted, &key) });
+        charges.push(Charge { reversed: whole.checked_sub(own)?, taxes: taxes_of(posted, &key), key });
     }
     Some(charges)
 }
@@ -62,18 +72,13 @@ pub(super) fn reversed_charges(billed: &BillBody, others: &[&BillBody], posted: 
 /// The amount that the payer received for the reversals, in the bill's currency. Each reversal has the taxes and the
 /// exchange rate of its charge. `None` on overflow.
 pub(super) fn reversed_gross(billed: &BillBody, charges: &[Charge]) -> Option<Money> {
-    // Taxes are rounded in the catalogue's currency, before the conversion.
-    let priced_in = billed.exchange.as_ref().map_or(billed.currency, |exchange| exchange.from);
-    let decimals = priced_in.minor_unit() as i32;
-    let mut gross = Money::ZERO;
-    for Charge { reversed, taxes } in charges {
-        gross = gross.checked_add(*reversed)?;
+    let (decimals, mut gross) = (billed.currency.minor_unit() as i32, Money::ZERO);
+    for Charge { reversed, taxes, .. } in charges {
+        let net = billed.exchange.as_ref().map_or(Some(*reversed), |exchange| exchange.converted(*reversed))?;
+        gross = gross.checked_add(net)?;
         for added in taxes.iter().filter(|tax| tax.share > Rate::ZERO) {
-            gross = gross.checked_add(reversed.share(added.share)?.round(decimals, Rounding::HalfUp)?)?;
+            gross = gross.checked_add(net.share(added.share)?.round(decimals, Rounding::HalfUp)?)?;
         }
     }
-    match &billed.exchange {
-        Some(exchange) => exchange.payable(gross, Rounding::HalfUp),
-        None => gross.round(decimals, Rounding::HalfUp),
-    }
+    gross.round(decimals, Rounding::HalfUp)
 }

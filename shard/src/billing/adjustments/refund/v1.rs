@@ -1,12 +1,16 @@
-//! The refund limit of machine version 1. Do not change it: refunds issued under that version must still verify.
+//! The refund rules of machine version 1. Do not change them: refunds issued under that version must still verify.
 //!
-//! It undervalues reversals in two cases, and so allows refunds above the amount paid. It subtracts a tax that is
-//! included in the price, and it gives a converted bill's reversals the average tax rate of the bill.
+//! A refund is one gross amount, which counts for a charge at the average tax rate of its bill.
+//!
+//! The limit undervalues reversals in two cases, and so allows refunds above the amount paid. It subtracts a tax that
+//! is included in the price, and it gives a converted bill's reversals the average tax rate of the bill.
 
 use super::charges::Charge;
+use super::{Balances, noted, open_balances};
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::body::bill::BillBody;
+use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
+use crate::billing::body::bill::{BalanceChange, BillBody};
 use crate::pricing::order::Stage;
 
 /// The value of the reversals in the bill's currency. `None` on overflow.
@@ -32,4 +36,23 @@ pub(super) fn reversed_gross(billed: &BillBody, others: &[&BillBody], charges: &
         Some(_) => Money(multiply_divide(net.0, payable.0, untaxed.0, Rounding::Down)?),
     };
     exact.round(decimals, Rounding::HalfUp)
+}
+
+/// The postings of a refund. It counts first as what may still come back or pay for something. `None` on overflow.
+pub(super) fn postings(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<BalanceChange>> {
+    let open = open_balances(billed, posted)?;
+    let worth = multiply_divide(amount.0, untaxed(billed)?.0, billed.payable.0, Rounding::HalfUp)?;
+    let mut noted = noted(Money(worth), open.into_iter(), posted);
+    let change_of =
+        |(key, change)| BalanceChange { before: posted.get(&key).copied().unwrap_or_default(), key, change };
+    for own in noted.clone() {
+        noted.extend(RefundedTaxes::of_refund(billed, &own, posted)?.balances(&own.key).map(change_of));
+    }
+    Some(noted)
+}
+
+/// What a bill charges before taxes. `None` on overflow.
+fn untaxed(billed: &BillBody) -> Option<Money> {
+    let taxes = billed.lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| line.amount);
+    billed.total.checked_sub(checked_sum(taxes)?)
 }

@@ -287,7 +287,7 @@ impl TestNode {
             self.shard.ok(recall);
         }
         let (amount, reason, reference) = (amount.parse().unwrap(), "outage".to_owned(), amount.to_owned());
-        let cause = Cause::Refund(Refund { payer: root.clone(), number, amount, reason, reference });
+        let cause = Cause::Refund(Refund { payer: root.clone(), number, amount, reason, reference, line: None });
         let started = self.shard.command(Command::StartBillingRun { root, cycle, cause });
         self.settle();
         started.map(drop)

@@ -1,0 +1,146 @@
+//! The open amounts of charges: what bills have charged, less what credit notes and later bills have reversed.
+
+use std::collections::BTreeSet;
+
+use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, TaxAmount, TaxKey, converted, divide, key_of};
+use super::charges::{Charge, reversed_charges};
+use super::{Balances, is_of_bill};
+use crate::base::money::{Money, Rate};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::adjustments::paid_terms::taxes_of;
+use crate::billing::adjustments::returned::PaidTax;
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::order::Stage;
+
+/// The open amounts of a bill's charges. A correction or a credit note of another bill of the cycle can lower them.
+/// `others` are the payer's other documents of the cycle. `posted` are the balances as the bill alone and as the whole
+/// cycle count them. `None` on overflow.
+pub(super) fn of_bill(
+    (billed, number): (&BillBody, u64),
+    others: &[BillBody],
+    [for_bill, for_cycle]: [&Balances; 2],
+) -> Option<Amounts> {
+    let own_notes: Vec<&BillBody> = others.iter().filter(is_of_bill(billed, number)).collect();
+    let mut open = open_amounts(billed, &own_notes, for_bill)?;
+    let of_cycle = open_amounts(billed, &Vec::from_iter(others), for_cycle)?;
+    for (name, service) in &mut open.0 {
+        if let Some(lower) = of_cycle.0.get(name).filter(|of_cycle| of_cycle.gross() <= service.gross()) {
+            *service = lower.clone();
+        }
+    }
+    Some(open)
+}
+
+fn open_amounts(billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Amounts> {
+    let documents: Vec<&BillBody> = std::iter::once(billed).chain(others.iter().copied()).collect();
+    let mut open = charged(&documents)?;
+    open.add(&credited(&documents, &open)?, -1);
+
+    let mut reversals = reversed_charges(billed, others, posted, true)?;
+    reversals.extend(documents.iter().flat_map(|bill| transferred_credits(bill)));
+    for reversal in reversals.iter().filter(|own| !own.reversed.is_zero()) {
+        let keys = documents.iter().flat_map(|bill| charges_of(bill, &reversal.key));
+        let weights: ByCharge = keys.map(|key| (open.net_of(&key).max(0), key)).map(|(net, key)| (key, net)).collect();
+        let reversed = with_taxes(billed, &divide(converted(billed, reversal.reversed)?, &weights), &reversal.taxes)?;
+        open.add(&reversed, -1);
+    }
+    Some(open)
+}
+
+/// The charges of the bills among some documents.
+pub(super) fn charged(documents: &[&BillBody]) -> Option<Amounts> {
+    let mut charged = Amounts::default();
+    for bill in documents {
+        let is_proration_credit = is_proration_credit(bill);
+        charged.add_lines(bill, bill.rated_lines().iter().filter(|line| !is_proration_credit(line)), 1)?;
+    }
+    Some(charged)
+}
+
+/// The amounts that the credit notes among some documents have credited, above zero. Machine version 1 recorded only a
+/// gross amount, which counts as a share of everything that was `charged`.
+pub(super) fn credited(documents: &[&BillBody], charged: &Amounts) -> Option<Amounts> {
+    let (mut credited, mut without_lines) = (Amounts::default(), 0i128);
+    for body in documents {
+        credited.add_lines(body, body.credit_lines().iter(), -1)?;
+        if body.machine == FIRST_MACHINE {
+            let gross = if body.refund.is_some() { body.payable } else { body.already_refunded };
+            without_lines = without_lines.checked_sub(gross.0)?;
+        }
+    }
+
+    let unit = MinorUnit::of(documents.first()?);
+    if without_lines > 0 {
+        let most = charged.gross_by_charge().values().sum();
+        credited.add(&charged.prorated(without_lines.min(unit.round(most)), unit), 1);
+    } else if without_lines < 0 {
+        let most = credited.gross_by_charge().values().sum();
+        credited.add(&credited.prorated((-without_lines).min(most), unit), -1);
+    }
+    Some(credited)
+}
+
+/// Tells the lines that credit a fee of an earlier cycle, and their taxes. They are no part of the bill's own charges.
+/// A further bill of a cycle does not keep the two apart, so it has none.
+pub(super) fn is_proration_credit(bill: &BillBody) -> impl Fn(&Line) -> bool {
+    let fees = bill.lines.iter().filter(|line| matches!(line.source, Source::Fee { .. }) && bill.difference.is_none());
+    let items: BTreeSet<u32> = fees.filter(|line| line.rate.is_none()).filter_map(|line| line.item).collect();
+    let services: BTreeSet<&str> = items.iter().map(|item| &*bill.items[*item as usize].series.service).collect();
+    move |line| match (&line.source, bill.item(line)) {
+        (Source::Clause { base, .. }, Some(item)) if line.stage == Stage::Tax => {
+            *base < Money::ZERO && services.contains(&*item.series.service)
+        }
+        _ => line.item.is_some_and(|item| items.contains(&item)),
+    }
+}
+
+/// The credit notes for an old fee that a plan change has transferred to a new fee of this bill.
+pub(super) fn transferred_credits(bill: &BillBody) -> Vec<Charge> {
+    let postings: Balances = bill.balances.iter().map(|own| (own.key.clone(), own.change)).collect();
+    let fee_of = |refunded: &BalanceKey| {
+        let fees = bill.balances.iter().filter(|own| own.key.kind == BalanceKind::PaidAhead && own.change.0 > 0);
+        fees.map(|own| own.key.clone()).find(|key| key.refunded() == *refunded)
+    };
+    let transfers = bill.transferred_credits().filter_map(|own| Some((fee_of(&own.key)?, own.change)));
+    transfers.map(|(key, reversed)| Charge { taxes: taxes_of(&postings, &key), key, reversed }).collect()
+}
+
+/// The charges of a bill that a balance records.
+pub(super) fn charges_of(bill: &BillBody, balance: &BalanceKey) -> BTreeSet<ChargeKey> {
+    let is_proration_credit = is_proration_credit(bill);
+    let name_of = |line: &Line| match (balance.kind, &line.source, line.stage) {
+        (BalanceKind::PaidAhead, Source::Fee { subscription, .. }, _) => *subscription.as_str() == *balance.of,
+        (BalanceKind::PoolPaid, Source::Price { price, .. } | Source::PricePart { price, .. }, _) => {
+            *price.as_str() == *balance.of
+        }
+        (BalanceKind::Shortfall, Source::Clause { clause, .. }, Stage::Shortfall)
+        | (BalanceKind::Purchase, Source::Clause { clause, .. }, Stage::Fees) => *clause.as_str() == *balance.of,
+        _ => false,
+    };
+    let lines = bill.rated_lines().iter().filter(|line| name_of(line) && !is_proration_credit(line));
+    lines.filter_map(|line| bill.item(line)).map(key_of).collect()
+}
+
+/// Some net amounts with the tax lines that their reversal had. `None` on overflow.
+fn with_taxes(billed: &BillBody, nets: &ByCharge, taxes: &[PaidTax]) -> Option<Amounts> {
+    let (mut all, unit) = (Amounts::default(), MinorUnit::of(billed));
+    nets.iter().for_each(|(key, net)| _ = all.service(&key.0.service).charges.insert(key.clone(), *net));
+    let whole = Rate::ONE.0 + taxes.iter().map(|tax| (-tax.share.0).max(0)).sum::<i128>();
+    for service in all.0.values_mut() {
+        let net = service.gross();
+        for PaidTax { clause, text, share } in taxes {
+            let (rate, divisor) = (share.0.abs(), if share.0 < 0 { whole } else { Rate::ONE.0 });
+            let amount = unit.round(multiply_divide(net, rate, divisor, Rounding::HalfUp)?);
+            let base = multiply_divide(net, Rate::ONE.0, divisor, Rounding::HalfUp)?;
+            let key =
+                TaxKey { clause: clause.clone(), text: text.clone(), is_in_prices: false, rate: Some(Rate(rate)) };
+            if share.0 < 0 {
+                let in_prices = TaxKey { is_in_prices: true, rate: None, ..key.clone() };
+                service.taxes.insert(in_prices, TaxAmount { base: net, amount: -amount });
+            }
+            service.taxes.insert(key, TaxAmount { base, amount });
+        }
+    }
+    Some(all)
+}

@@ -1,0 +1,113 @@
+//! Turns tax bases into tax lines, rounded as the catalogue and the bill's currency require.
+
+use std::sync::Arc;
+
+use crate::base::id::ClauseId;
+use crate::base::money::{Money, Rate, checked_sum};
+use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
+use crate::billing::body::bill::{FIRST_MACHINE, Line, Source};
+use crate::billing::input::FoldInput;
+use crate::contract::currency::{Exchange, PAYABLE_MAX};
+use crate::pricing::document::TaxRounding;
+use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
+
+/// A tax is rounded in the catalogue's currency if the smallest payable amount is worth more than this in it.
+const STEP_WORTH_MAX: Money = Money(power_of_ten(18));
+
+/// One rate of a clause, and all the tax that its bases have in them.
+type RateKey = (ClauseId, Arc<str>, Rate, Option<Rate>);
+
+/// Makes the tax lines of one payer's bill.
+pub(in crate::billing) struct TaxLines {
+    rule: RoundingRule,
+    /// The rule and the exchange rate of the bill's currency, if that is another.
+    converted: Option<(RoundingRule, Rate)>,
+    /// Machine version 1 left out a tax of zero.
+    keeps_zero: bool,
+    /// The base of each rate so far, if a rate is rounded once. A line then has what its base adds to the rate's tax.
+    bases: Option<Vec<(RateKey, Money)>>,
+}
+
+impl TaxLines {
+    pub fn new(input: &FoldInput<'_>, exchange: Option<Exchange>) -> TaxLines {
+        let (rule, is_current) = (input.catalogue.rounding, input.machine > FIRST_MACHINE);
+        let exchange = exchange.filter(|_| is_current);
+        let converted = exchange.map(|own| (RoundingRule { decimals: own.decimals, ..rule }, own.rate));
+        let converted = converted
+            .filter(|(rule, rate)| unconverted(Money(rule.step()), *rate).is_some_and(|own| own <= STEP_WORTH_MAX));
+        let bases = (input.catalogue.tax_rounding == TaxRounding::PerRate).then(Vec::new);
+        TaxLines { rule, converted, keeps_zero: is_current, bases }
+    }
+
+    /// Gives a line its tax, of its base at its rate, and hands it to `take`. If the base has taxes of `included` in
+    /// it, a second line takes the same off again. `None` on overflow.
+    #[inline]
+    pub fn add(&mut self, mut tax: Line, included: Option<Rate>, mut take: impl FnMut(Line)) -> Option<()> {
+        let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };
+        let (rate, gross) = (tax.rate?, *base);
+        let before = match &mut self.bases {
+            Some(bases) => add_base(bases, (clause.clone(), text.clone(), rate, included), gross)?,
+            None => Money::ZERO,
+        };
+        let share = |rate: Rate| {
+            let of = |base: Money| self.tax_of(base, rate, included.unwrap_or_default());
+            if before.is_zero() { of(gross) } else { of(before.checked_add(gross)?)?.checked_sub(of(before)?) }
+        };
+
+        tax.amount = share(rate)?;
+        if tax.amount.is_zero() && (!self.keeps_zero || gross.is_zero()) {
+            return Some(());
+        }
+        if let Some(included) = included {
+            let source =
+                Source::Clause { clause: clause.clone(), text: text.clone(), base: gross, tier: None, drawn: true };
+            *base = gross.checked_sub(share(included)?)?;
+            let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
+            [tax, within].into_iter().for_each(take);
+        } else {
+            take(tax);
+        }
+        Some(())
+    }
+
+    /// The tax in the catalogue's currency. Converted, it is a whole number of the bill's minor units.
+    #[inline]
+    fn tax_of(&self, base: Money, share: Rate, included: Rate) -> Option<Money> {
+        let converted = self.converted.and_then(|(rule, rate)| {
+            let base = base.share(rate).filter(|base| base.0.abs() <= PAYABLE_MAX.0)?;
+            unconverted(rule.share_within(base, share, included)?, rate)
+        });
+        converted.or_else(|| self.rule.share_within(base, share, included))
+    }
+}
+
+/// Adds to the base of a rate, and answers what that was before.
+fn add_base(bases: &mut Vec<(RateKey, Money)>, key: RateKey, base: Money) -> Option<Money> {
+    let at = bases.iter().rposition(|(own, _)| *own == key).unwrap_or_else(|| {
+        bases.push((key, Money::ZERO));
+        bases.len() - 1
+    });
+    let sum = bases[at].1.checked_add(base)?;
+    Some(std::mem::replace(&mut bases[at].1, sum))
+}
+
+fn unconverted(amount: Money, rate: Rate) -> Option<Money> {
+    multiply_divide(amount.0, Rate::ONE.0, rate.0, Rounding::HalfUp).map(Money)
+}
+
+/// The payable of a converted bill: its net amount rounded once, and its taxes, which are rounded already. Machine
+/// version 1 rounded the total. `None` on overflow.
+pub(in crate::billing) fn converted_payable(
+    input: &FoldInput<'_>,
+    exchange: &Exchange,
+    (total, lines): (Money, &[Line]),
+) -> Option<Money> {
+    let is_apart = |line: &&Line| line.stage == Stage::Tax && input.machine > FIRST_MACHINE;
+    let taxes = || lines.iter().filter(is_apart).map(|line| line.amount);
+    let mut payable = exchange.payable(total.checked_sub(checked_sum(taxes())?)?, input.catalogue.rounding.mode)?.0;
+    for tax in taxes() {
+        payable = payable.saturating_add(exchange.payable(tax, Rounding::HalfUp)?.0);
+    }
+    Some(Money(payable.clamp(-PAYABLE_MAX.0, PAYABLE_MAX.0)))
+}

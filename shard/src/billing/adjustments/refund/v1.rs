@@ -51,7 +51,7 @@ pub(super) fn postings(billed: &BillBody, amount: Money, posted: &Balances) -> O
     Some(noted)
 }
 
-/// What a bill charges before taxes. `None` on overflow.
+/// The net total of a bill, before taxes. `None` on overflow.
 fn untaxed(billed: &BillBody) -> Option<Money> {
     let taxes = billed.lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| line.amount);
     billed.total.checked_sub(checked_sum(taxes)?)

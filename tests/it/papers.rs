@@ -154,6 +154,7 @@ fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
         contract: None,
         refunds: None,
         amends: Default::default(),
+        invoice_numbers: Default::default(),
     }
 }
 

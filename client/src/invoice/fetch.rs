@@ -144,6 +144,7 @@ impl InvoiceReader {
                     seller: Arc::default(),
                     refunds: None,
                     amends: AmendedBills::default(),
+                    invoice_numbers: BTreeMap::new(),
                 });
             }
             Ok(invoices)

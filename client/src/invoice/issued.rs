@@ -48,6 +48,8 @@ pub struct Invoice {
     pub refunds: Option<Box<Invoice>>,
     /// Only a bill that is read by itself has them, or one that [`super::fetch::InvoiceReader::find_amended`] has seen.
     pub amends: AmendedBills,
+    /// The invoice numbers from the issuer's series, by bill id: of this bill and of those that it refers to.
+    pub invoice_numbers: BTreeMap<String, String>,
 }
 
 /// The numbers of the earlier bills that a bill changes.
@@ -89,6 +91,11 @@ impl Seller {
 }
 
 impl Invoice {
+    /// The number to print for this bill or one that it refers to: its invoice number, or else its id.
+    pub fn printed_number<'a>(&'a self, id: &'a str) -> &'a str {
+        self.invoice_numbers.get(id).map_or(id, String::as_str)
+    }
+
     /// The payer's entry in the contract.
     pub fn bill_to(&self) -> Option<&BillToDocument> {
         BillToDocument::of(&self.contract.as_ref()?.bill_to, &self.body.payer)

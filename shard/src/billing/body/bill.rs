@@ -395,6 +395,11 @@ impl BillBody {
         Money(self.payable.0.saturating_sub(self.already_refunded.0))
     }
 
+    /// Whether this is the credit note of a void: the bill that `refund` names, with every amount negated.
+    pub fn is_void(&self) -> bool {
+        self.refund.is_some() && self.difference.is_some()
+    }
+
     /// The currency of lines and exact total.
     pub fn priced_in(&self) -> Currency {
         self.exchange.as_ref().map_or(self.currency, |exchange| exchange.from)

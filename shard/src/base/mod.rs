@@ -6,6 +6,7 @@ pub mod hash;
 pub mod id;
 pub mod ladder_span;
 pub mod money;
+pub mod numbering;
 pub mod packed;
 pub mod party;
 pub mod payment_terms;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::id::AccountId;
+use super::numbering::NumberingDocument;
 use super::problem::{DocumentPath, Problems};
 
 /// Days to pay where neither party states any.
@@ -133,6 +134,9 @@ pub struct IssuerDocument {
     /// `de: { Invoice: Rechnung }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub words: BTreeMap<String, BTreeMap<String, String>>,
+    /// The issuer's series of invoice numbers. Default: an invoice shows the bill's id, such as `acme-0001`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub numbering: Option<NumberingDocument>,
 }
 
 /// The recipient details and the payment term for a payer's invoices.
@@ -202,6 +206,7 @@ impl IssuerDocument {
                         `data:image/png;base64,...`";
             problems.error(&path.key("logo"), "the logo is not a supported image, or is too large", help);
         }
+        self.numbering.iter().for_each(|own| own.check(&path.key("numbering"), problems));
         if self.words.len() > LANGUAGES_MAX {
             let message = format!("the issuer has {} languages, but the limit is {LANGUAGES_MAX}", self.words.len());
             return problems.error(&path.key("words"), message, "keep only the languages that payers use");

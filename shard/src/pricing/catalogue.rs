@@ -22,6 +22,7 @@ use super::rounding::RoundingRule;
 use super::selector::Pattern;
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
+use crate::base::numbering::NumberingDocument;
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
@@ -422,6 +423,8 @@ pub struct Catalogue {
     pub stages: Vec<Stage>,
     /// Its bills are due so many days after their date, unless a contract says otherwise.
     pub payment_days: u32,
+    /// The issuer's series of invoice numbers.
+    pub numbering: Option<NumberingDocument>,
     /// The first hold for a payer that names none. Without any, no bill is booked.
     pub terms: Vec<PaymentTerms>,
     /// Those declared, then one for each fee.

@@ -143,6 +143,7 @@ impl Compiler<'_> {
             tax_rounding: self.document.rounding.tax.unwrap_or_default(),
             stages,
             payment_days: document.issuer.as_ref().and_then(|own| own.payment_days).unwrap_or(PAYMENT_DAYS_DEFAULT),
+            numbering: document.issuer.as_ref().and_then(|own| own.numbering.clone()),
             terms: document.terms.clone(),
             meters: Vec::new(),
             skus: Vec::new(),

@@ -8,8 +8,12 @@ use crate::drive::admin::versions;
 use crate::routing::context::Context;
 
 /// The fields that came with machine version 2: as canonical JSON has them, and as people know them.
-const FIELDS: [(&str, &str); 3] =
-    [(r#""tax":"per_"#, "rounding.tax"), (r#""treatment":"#, "treatment"), (r#","reason":"#, "reason")];
+const FIELDS: &[(&str, &str)] = &[
+    (r#""tax":"per_"#, "rounding.tax"),
+    (r#""treatment":"#, "treatment"),
+    (r#","reason":"#, "reason"),
+    (r#""numbering":{"#, "issuer.numbering"),
+];
 
 /// Checks the canonical JSON of some documents.
 ///

@@ -1,6 +1,7 @@
 //! What everything else is made of: ids, exact numbers, time, refusals. Nothing here knows of billing.
 
 pub mod calendar;
+pub mod e_invoice;
 pub mod formats;
 pub mod hash;
 pub mod id;

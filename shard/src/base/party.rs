@@ -68,8 +68,10 @@ pub const WORDS: [&str; 42] = [
     "goes back to",
 ];
 
-/// Further words that an issuer may translate: the notes on taxes.
-pub const TAX_WORDS: [&str; 5] = [
+/// Further words that an issuer may translate: the texts on taxes and credit notes.
+pub const TAX_WORDS: [&str; 7] = [
+    "Tax",
+    "Reason",
     "Zero-rated supply.",
     "Exempt from tax.",
     "Reverse charge: the recipient is liable for the tax.",
@@ -137,6 +139,10 @@ pub struct IssuerDocument {
     /// The issuer's series of invoice numbers. Default: an invoice shows the bill's id, such as `acme-0001`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub numbering: Option<NumberingDocument>,
+    /// Whether PDF invoices include Factur-X data. Validation then requires the fields that EN 16931 makes mandatory,
+    /// in this catalogue and in its contracts. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub e_invoice: bool,
 }
 
 /// The recipient details and the payment term for a payer's invoices.
@@ -173,6 +179,10 @@ pub struct BillToDocument {
     /// Up to 8 lines of text to print below the invoice totals, such as a reverse charge notice.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// Set this to false for a payer that needs no e-invoices, such as a consumer. Default: the `e_invoice` of the
+    /// catalogue's `issuer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub e_invoice: Option<bool>,
 }
 
 /// The display name and category of a service, for invoices and exports.

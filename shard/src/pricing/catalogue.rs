@@ -23,6 +23,7 @@ use super::selector::Pattern;
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::numbering::NumberingDocument;
+use crate::base::party::IssuerDocument;
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
@@ -425,6 +426,8 @@ pub struct Catalogue {
     pub payment_days: u32,
     /// The issuer's series of invoice numbers.
     pub numbering: Option<NumberingDocument>,
+    /// The issuer, if it issues e-invoices. Contracts are checked against it.
+    pub e_invoice_issuer: Option<Box<IssuerDocument>>,
     /// The first hold for a payer that names none. Without any, no bill is booked.
     pub terms: Vec<PaymentTerms>,
     /// Those declared, then one for each fee.

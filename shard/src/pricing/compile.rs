@@ -2,6 +2,8 @@
 //! Ladders are read in `compile_ladder.rs`, prices in `compile_price.rs`; overlaps are found in `overlap.rs`,
 //! contradictions and ceilings in `cross.rs`.
 
+pub(crate) mod e_invoice;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -125,6 +127,7 @@ impl Compiler<'_> {
         check_order(&stages, &self.top.key("stages"), &mut self.problems);
         self.sizes();
         document.issuer.iter().for_each(|own| own.check(&self.top.key("issuer"), &mut self.problems));
+        e_invoice::check(document, &mut self.problems);
         ServiceDocument::check_all(&document.services, &self.top.key("services"), &mut self.problems);
         PaymentTerms::check_all(&document.terms, &self.top.key("terms"), &mut self.problems);
         let (mut prices, price_ids) = self.prices();
@@ -144,6 +147,7 @@ impl Compiler<'_> {
             stages,
             payment_days: document.issuer.as_ref().and_then(|own| own.payment_days).unwrap_or(PAYMENT_DAYS_DEFAULT),
             numbering: document.issuer.as_ref().and_then(|own| own.numbering.clone()),
+            e_invoice_issuer: document.issuer.clone().filter(|own| own.e_invoice),
             terms: document.terms.clone(),
             meters: Vec::new(),
             skus: Vec::new(),

@@ -13,6 +13,10 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""treatment":"#, "treatment"),
     (r#","reason":"#, "reason"),
     (r#""numbering":{"#, "issuer.numbering"),
+    (r#""e_invoice":true"#, "e_invoice"),
+    (r#""e_invoice":false"#, "e_invoice"),
+    (r#""Tax":""#, "words.Tax"),
+    (r#""Reason":""#, "words.Reason"),
 ];
 
 /// Checks the canonical JSON of some documents.

@@ -53,6 +53,7 @@ fn is_leaders_own(command: &Command) -> bool {
         Command::Genesis { .. }
             | Command::Billed { .. }
             | Command::BilledPlain { .. }
+            | Command::GrantNumbers(_)
             | Command::Compact { .. }
             | Command::StoreCycle { .. }
             | Command::FreezeSlots { .. }

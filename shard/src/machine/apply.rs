@@ -142,6 +142,7 @@ impl State {
             Command::BilledPlain { slot, cycle, cut, bills } => {
                 self.billed_plain(*slot, (*cycle, *cut), bills, generation, effects)
             }
+            Command::GrantNumbers(granted) => Ok(self.grant_numbers(granted)),
             Command::Compact { slot, cycle } => self.compact(*slot, *cycle, effects),
             Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
             Command::RecallCycle { root, cycle, stored } => self.recall_cycle(root, *cycle, stored, effects),
@@ -249,6 +250,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::Enrol(_)
         | Command::CutPlain { .. }
         | Command::BilledPlain { .. }
+        | Command::GrantNumbers(_)
         | Command::Compact { .. }
         | Command::StoreCycle { .. }
         | Command::FreezeSlots { .. }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::numbering::register::Reservations;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, ProducerId, ShardId, Slot};
@@ -103,6 +104,8 @@ pub enum Command {
     UpgradeStateMachine { version: u32 },
     /// Drops the runs of record ids that were sealed before this time and hold only usage from before it.
     ExpireIds { before: Timestamp },
+    /// Gives slots the invoice numbers that the metadata group has reserved for their agreed bills.
+    GrantNumbers(Reservations),
 }
 
 /// What the leader adds to a batch of usage, since machine version 2.

@@ -26,6 +26,7 @@ pub mod command;
 pub mod digest;
 pub mod halted;
 pub mod limits;
+pub mod numbering;
 pub mod query;
 pub mod simulate;
 pub mod state;

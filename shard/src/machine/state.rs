@@ -14,6 +14,7 @@ use super::metering::epochs::Epochs;
 use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
+use super::numbering::register::NumberRegister;
 use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 pub use crate::base::formats::MACHINE_VERSION;
@@ -168,6 +169,8 @@ pub struct SlotData {
     pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,
     /// What its payers owe and have paid, and its events.
     pub books: Arc<SlotBooks>,
+    /// Its reserved and used invoice numbers.
+    pub numbers: Arc<NumberRegister>,
     /// Of a frozen copy, once it was asked for. Not part of the state proper.
     pub(super) hash: OnceLock<Hash>,
 }
@@ -199,6 +202,7 @@ impl SlotData {
             pages: Arc::default(),
             plain_bills: Arc::default(),
             books: Arc::default(),
+            numbers: Arc::default(),
             hash: OnceLock::new(),
         }
     }
@@ -253,6 +257,7 @@ impl SlotData {
             pages: self.pages.clone(),
             plain_bills: self.plain_bills.clone(),
             books: self.books.clone(),
+            numbers: self.numbers.clone(),
             hash: OnceLock::new(),
         }
     }

@@ -278,6 +278,7 @@ mod tests {
             issued_at: Timestamp(0),
             previous: [0; 32],
             hash: [0; 32],
+            invoice_number: None,
         };
         IssuedBillRow { cycle: "2024-09".parse().unwrap(), kind: Kind::Anniversary, run: None, envelope, body: None }
     }

@@ -50,6 +50,8 @@ pub struct IssuedBill {
     pub previous: Hash,
     /// Hash of this bill: envelope and body.
     pub hash: Hash,
+    /// From the issuer's series. `hash` does not cover it.
+    pub invoice_number: Option<Arc<str>>,
 }
 
 /// Where a cycle stands.
@@ -540,6 +542,7 @@ impl Cycles {
                 issued_at: stamp,
                 previous: chain.last,
                 hash: [0; 32],
+                invoice_number: None,
             };
             next.hash = bill_hash(&next);
             *chain = Chain { count: next.number, last: next.hash };
@@ -580,7 +583,7 @@ pub(super) fn check_bills(cycle: CycleId, bills: &[BillHash]) -> Result<(), Refu
     Ok(())
 }
 
-/// Hash of a bill, envelope and body: what the payer's next bill names. Everything but `hash` itself goes in.
+/// Hash of a bill, envelope and body: what the payer's next bill names. It omits `hash` and `invoice_number`.
 pub fn bill_hash(bill: &IssuedBill) -> Hash {
     // One call of the hash is cheaper than a call for each field.
     let (payer, mut bytes) = (bill.payer.as_str().as_bytes(), Vec::with_capacity(256));

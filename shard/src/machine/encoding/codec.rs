@@ -248,6 +248,7 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::ForgetLevelRecords { slot, numbers } => {
             Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
         }
+        Command::GrantNumbers(own) => Kind::GrantNumbers(own.clone()),
         Command::Books(own) => Kind::Books(own.encode()),
         Command::ExpireIds { before } => Kind::ExpireIds(before.0),
         Command::Tick => Kind::Tick(wire::Empty {}),
@@ -357,6 +358,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, stored }
         }
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
+        Kind::GrantNumbers(own) => Command::GrantNumbers(own),
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
         Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },
         Kind::Tick(_) => Command::Tick,

@@ -33,6 +33,7 @@ use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::contents::ContentId;
 use crate::machine::moves::slot_migration_test::empty;
+use crate::machine::numbering::register::{NumberRange, Reservation, Reservations};
 use crate::machine::plain::plain_fold::DoubleFold;
 use crate::machine::state::{MACHINE_VERSION, State};
 use crate::machine::tests::test_bill_store::TestBillStore;
@@ -134,6 +135,10 @@ fn history() -> Vec<TestShard> {
     let document = ContractDocument::empty(&account("initech"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::PutContract { document, job: String::new() });
     assert_eq!(store.shard.ok(Command::Compact { slot: slot_of("initech"), cycle: cycle("2024-11") }), Done::Changed);
+
+    let ranges = vec![NumberRange { pattern: "2024-{n:04}".into(), first: 413, count: 2 }];
+    let slots = vec![Reservation { slot: slot_of("acme").0.into(), sequence: 0, ranges }];
+    store.shard.ok(Command::GrantNumbers(Reservations { cluster: vec![1; 16], slots }));
 
     let (name, rule) = ("month".into(), Some(WatchRule::Budget { amount: "50".parse().unwrap() }));
     let action = SlotAction::Watch { root: account("acme"), name, rule };
@@ -341,6 +346,7 @@ fn kind(command: &Command) -> &'static str {
         Command::CutPlain { .. } => "cut-plain",
         Command::BilledPlain { .. } => "billed-plain",
         Command::ExpireIds { .. } => "expire-ids",
+        Command::GrantNumbers(_) => "grant-numbers",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -348,7 +354,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 30;
+const KINDS: usize = 31;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

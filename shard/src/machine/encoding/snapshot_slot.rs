@@ -22,6 +22,7 @@ use crate::books::storage::slot_books::SlotBooks;
 use crate::machine::customers::roots::Root;
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
+use crate::machine::numbering::register::NumberRegister;
 use crate::machine::plain::plain_root::Profiles;
 use crate::machine::state::{Home, LiveSlot, SlotData};
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
@@ -146,6 +147,9 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.pages.iter(), put, |part, (cycle, hash)| {
         part.pages.push(wire_state::PageId { cycle: cycle.ordinal(), hash: hash.to_vec() });
     });
+    if *data.numbers != NumberRegister::default() {
+        put(wire_state::SlotPart { numbers: Some(NumberRegister::clone(&data.numbers)), ..Default::default() });
+    }
     data.books.write(&mut |part| put(wire_state::SlotPart { books: vec![part], ..wire_state::SlotPart::default() }));
 }
 
@@ -257,6 +261,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     let pages = part.pages.iter().map(|page| Ok((cycle(page.cycle)?, hash(&page.hash)?)));
     data.pages = Arc::new(pages.collect::<Result<_, String>>()?);
     data.books = Arc::new(SlotBooks::read(&part.books, data.roots.len())?);
+    data.numbers = Arc::new(part.numbers.unwrap_or_default());
     Ok(LiveSlot::new(data))
 }
 

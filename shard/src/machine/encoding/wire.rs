@@ -16,7 +16,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34"
+                33, 34, 40"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -84,6 +84,8 @@ pub mod command {
         ExpireIds(i64),
         #[prost(message, tag = "34")]
         Compact(super::StoreCycle),
+        #[prost(message, tag = "40")]
+        GrantNumbers(crate::machine::numbering::register::Reservations),
     }
 }
 
@@ -358,6 +360,8 @@ pub struct Bill {
     pub previous: Vec<u8>,
     #[prost(bytes = "vec", tag = "7")]
     pub hash: Vec<u8>,
+    #[prost(string, optional, tag = "8")]
+    pub invoice_number: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -51,6 +51,8 @@ pub struct CorrectionRow {
     /// Packed, as in a row.
     #[prost(bytes = "vec", tag = "11")]
     pub payable: Vec<u8>,
+    #[prost(string, optional, tag = "12")]
+    pub invoice_number: Option<String>,
 }
 
 /// The parts of a plain customer's row that most rows lack. Rows have them from machine version 2 on.
@@ -75,6 +77,12 @@ pub struct RowDetails {
     pub correction: Vec<u8>,
     #[prost(message, repeated, tag = "7")]
     pub correction_postings: Vec<Posting>,
+    /// The counter of the bill's invoice number; 0 if it has none.
+    #[prost(uint64, tag = "8")]
+    pub counter: u64,
+    /// The position of that number's pattern in the page.
+    #[prost(uint32, tag = "9")]
+    pub pattern: u32,
 }
 
 /// The stored payments of one payer, as postcard writes them.
@@ -111,4 +119,7 @@ pub struct PlainPage {
     pub issued_at: i64,
     #[prost(bytes = "vec", tag = "5")]
     pub rows: Vec<u8>,
+    /// The patterns of its invoice numbers.
+    #[prost(string, repeated, tag = "6")]
+    pub patterns: Vec<String>,
 }

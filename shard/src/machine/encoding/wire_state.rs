@@ -182,6 +182,8 @@ pub struct SlotPart {
     /// In the last part.
     #[prost(message, optional, tag = "33")]
     pub expired_ids: Option<SealMark>,
+    #[prost(message, optional, tag = "40")]
+    pub numbers: Option<crate::machine::numbering::register::NumberRegister>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

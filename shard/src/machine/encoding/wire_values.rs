@@ -73,6 +73,7 @@ pub(super) fn issued_to_wire(bill: &IssuedBill) -> wire::Bill {
         issued_at: bill.issued_at.0,
         previous: bill.previous.to_vec(),
         hash: bill.hash.to_vec(),
+        invoice_number: bill.invoice_number.as_deref().map(Into::into),
     }
 }
 
@@ -86,6 +87,7 @@ pub(super) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> 
         issued_at: Timestamp(bill.issued_at),
         previous: hash(&bill.previous)?,
         hash: hash(&bill.hash)?,
+        invoice_number: bill.invoice_number.as_deref().map(Into::into),
     })
 }
 

@@ -17,6 +17,7 @@ use crate::contract::balance::BalanceKey;
 use crate::machine::command::{BilledRoot, Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::metering::compact::compact_if_idle;
+use crate::machine::numbering::selection::NumberRules;
 use crate::machine::receivables::bookkeeping::{Bookkeeper, NewBills};
 use crate::machine::state::{LiveSlot, SlotData, State, unknown_root};
 use crate::pricing::document::LevelRecords;
@@ -67,6 +68,8 @@ impl State {
                 |first| unknown_root(&first.root),
             ));
         };
+        let rules = NumberRules { catalogues: &self.catalogues, compiled: &self.compiled };
+        let mut numbers = live.data.numbers.clone();
         let mut next = Vec::with_capacity(roots.len());
         let (mut changed, mut closed, mut new_bills) = (false, Vec::new(), Vec::new());
         for billed in roots {
@@ -105,6 +108,7 @@ impl State {
                 }
             };
             if is_new {
+                rules.number_root((&live.data, number), billed, now, &mut numbers)?;
                 effects.push(Effect::CycleBilled { root: billed.root.clone(), cycle: *cycle });
                 new_bills.extend(newest_bills(now, number, billed));
                 closed.extend(billed.run.is_none().then_some((number, *cycle)));
@@ -114,6 +118,7 @@ impl State {
         }
 
         live.thaw();
+        live.data.numbers = numbers;
         for (number, cycles) in next {
             if cycles.run.is_none() && live.data.frozen.contains_key(&number) {
                 Arc::make_mut(&mut live.data.frozen).remove(&number);

@@ -63,6 +63,7 @@ type RowPlace<'a> = (&'a PlainPage, Unpacker<'a>);
 pub struct ListedBill<'a> {
     pub payer: AccountId,
     pub number: u64,
+    pub invoice_number: Option<Arc<str>>,
     pub kind: Kind,
     pub currency: Currency,
     pub issued_at: Timestamp,
@@ -122,6 +123,7 @@ impl<'a> IssuedMonth<'a> {
             bills.push(ListedBill {
                 payer: root.name().clone(),
                 number: u64::from(row.root.bills) + 1,
+                invoice_number: page.invoice_number_of(&row),
                 kind: Kind::Anniversary,
                 currency: page.currency_of(&row).ok()?,
                 issued_at: Timestamp(page.issued_at),
@@ -192,7 +194,8 @@ impl<'a> IssuedMonth<'a> {
 impl<'a> ListedBill<'a> {
     fn of(bill: &IssuedBill, kind: Kind) -> ListedBill<'a> {
         let IssuedBill { number, currency, issued_at, body_hash, .. } = *bill;
-        ListedBill { payer: bill.payer.clone(), number, kind, currency, issued_at, body_hash, payable: None, row: None }
+        let (payer, invoice_number) = (bill.payer.clone(), bill.invoice_number.clone());
+        ListedBill { payer, number, invoice_number, kind, currency, issued_at, body_hash, payable: None, row: None }
     }
 }
 

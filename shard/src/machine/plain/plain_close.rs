@@ -18,6 +18,8 @@ use crate::books::storage::slot_books::PlainItems;
 use crate::machine::command::{Done, Effect, PlainBill};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::customers::roots::Cohort;
+use crate::machine::numbering::assignment::PlainNumbers;
+use crate::machine::numbering::selection::NumberRules;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{SlotData, State, governing};
 
@@ -119,10 +121,27 @@ impl State {
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
 
+        let rules = NumberRules { catalogues: &self.catalogues, compiled: &self.compiled };
+        let numbered = rules.number_plain(&live.data, cycle, bills)?;
+
         live.thaw();
+        let is_general = |data: &SlotData| {
+            data.roots.plain().find_map(|(_, own)| own.cut.as_ref()).is_some_and(|cut| cut.machine >= GENERAL_MACHINE)
+        };
+        let (bills, numbers) = match numbered {
+            None => (bills, Vec::new()),
+            // A row of machine version 1 cannot store an invoice number, so these customers are billed one by one.
+            Some(_) if !is_general(&live.data) => (&[][..], Vec::new()),
+            Some((numbers, register)) => {
+                live.data.numbers = Arc::new(register);
+                (bills, numbers)
+            }
+        };
         live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
         forget_taken_bills(&mut live.data);
         live.data.touch_plain(cycle);
+
+        let (mut numbers, no_numbers) = (bills.iter().zip(&numbers), PlainNumbers::default());
 
         // Under machine version 1, a bill without an archive is kept as sums, so its counters must be nothing else.
         let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
@@ -140,7 +159,10 @@ impl State {
         let mut issuer = Issuer::new((live, keeper), cycle, (self.index, generation), effects);
         for (number, bill) in of_cut {
             match bill {
-                Some(bill) => issuer.issue(bill),
+                Some(bill) => {
+                    let own = numbers.find(|(own, _)| own.number == number);
+                    issuer.issue(bill, own.map_or(&no_numbers, |(_, numbers)| numbers));
+                }
                 None => issuer.leave_out(number),
             }
         }

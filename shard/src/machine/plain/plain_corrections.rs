@@ -180,6 +180,7 @@ impl SlotData {
         if let Some(bill) = bill {
             (row.body, row.previous) = (bill.body_hash.to_vec(), bill.previous.to_vec());
             (row.number, row.issued_at, row.currency) = (bill.number, bill.issued_at.0, bill.currency.to_string());
+            row.invoice_number = bill.invoice_number.as_deref().map(Into::into);
             row.payable.signed(correction.payable.0);
             row.postings = correction.postings.iter().map(posting_to_wire).collect();
         }
@@ -223,14 +224,16 @@ impl CorrectionRow {
             body_hash: hash(&self.body).map_err(unreadable)?,
         };
         let previous = hash(&self.previous).map_err(unreadable)?;
-        Ok(numbered(content, (self.number, previous), Timestamp(self.issued_at)))
+        let invoice_number = self.invoice_number.as_deref().map(Into::into);
+        Ok(IssuedBill { invoice_number, ..numbered(content, (self.number, previous), Timestamp(self.issued_at)) })
     }
 }
 
 /// A bill with its envelope. `previous` is the hash of the payer's bill before.
 pub(super) fn numbered(content: BillHash, (number, previous): (u64, Hash), issued_at: Timestamp) -> IssuedBill {
     let BillHash { payer, currency, body_hash } = content;
-    let mut bill = IssuedBill { payer, currency, body_hash, number, issued_at, previous, hash: [0; 32] };
+    let mut bill =
+        IssuedBill { payer, currency, body_hash, number, issued_at, previous, hash: [0; 32], invoice_number: None };
     bill.hash = bill_hash(&bill);
     bill
 }

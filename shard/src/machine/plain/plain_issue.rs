@@ -18,6 +18,7 @@ use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
 use crate::machine::invoicing::cycles::{forget_counters, given_back};
 use crate::machine::invoicing::history::{PAGE_BYTES, add_page};
 use crate::machine::metering::compact::compact_if_idle;
+use crate::machine::numbering::assignment::{InvoiceNumber, PlainNumbers};
 use crate::machine::receivables::bookkeeping::{Bookkeeper, NewBills, NewPlainBill, payment_days_in};
 use crate::machine::state::LiveSlot;
 
@@ -72,7 +73,7 @@ impl<'a> Issuer<'a> {
     }
 
     /// Issues a customer's bill and its correction. The cycle leaves memory.
-    pub fn issue(&mut self, bill: &PlainBill) {
+    pub fn issue(&mut self, bill: &PlainBill, numbers: &PlainNumbers) {
         let (number, now) = (bill.number, self.keeper.now);
         let before = self.live.data.roots[number].plain().expect("only plain customers are issued here").clone();
         let (listed, payment_days) = self.terms_of(&before);
@@ -88,7 +89,7 @@ impl<'a> Issuer<'a> {
         }
 
         let correction = bill.correction().filter(|_| before.late_due() > 0);
-        let corrected = correction.and_then(|own| self.correct((number, &mut after), own));
+        let corrected = correction.and_then(|own| self.correct((number, &mut after), own, numbers.correction.as_ref()));
         let posts_nothing = bill.postings().is_empty() && before.late_due() == 0;
         if !posts_nothing || before.extras.is_some() && *before.packed_carried() != *self.unchanged {
             let corrected = corrected.as_ref().zip(correction).map(|(issued, own)| (issued.hash, &own.postings[..]));
@@ -97,7 +98,7 @@ impl<'a> Issuer<'a> {
                 self.unchanged = before.packed_carried().into();
             }
         }
-        self.page.add((&self.live.data, &before), (bill, listed), corrected.as_ref());
+        self.page.add((&self.live.data, &before), (bill, listed), numbers.close.as_ref(), corrected.as_ref());
         self.live.data.roots.change_plain(number, |plain| *plain = after);
         forget_counters(self.live, number, self.cycle);
 
@@ -139,10 +140,16 @@ impl<'a> Issuer<'a> {
     }
 
     /// Answers the correction's bill, unless the late usage has changed nothing.
-    fn correct(&mut self, (root, plain): (u32, &mut PlainRoot), correction: &PlainCorrection) -> Option<IssuedBill> {
+    fn correct(
+        &mut self,
+        (root, plain): (u32, &mut PlainRoot),
+        correction: &PlainCorrection,
+        number: Option<&InvoiceNumber>,
+    ) -> Option<IssuedBill> {
         let (cycle, now) = (self.cycle.previous(), self.keeper.now);
         let issued_at = now.max(correction.not_before);
         let bill = correction.body.map(|body| add_to_chain(plain, (body, correction.currency), issued_at));
+        let bill = bill.map(|bill| IssuedBill { invoice_number: number.map(InvoiceNumber::text), ..bill });
         self.corrections.push(self.live.data.correction_row(
             (plain, cycle),
             (correction, bill.as_ref()),

@@ -18,12 +18,13 @@ use super::v1;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::Currency;
 use crate::base::money::Money;
+use crate::base::numbering::NumberPattern;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::postings;
 use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Posting};
+use crate::billing::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Phase, Posting};
 use crate::billing::prepared::CounterOrder;
 use crate::machine::command::{PlainBill, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
@@ -35,6 +36,7 @@ use crate::machine::encoding::wire_state::{ArchivedSeries, Metric, Observation};
 use crate::machine::encoding::wire_values::{hash, posting_from_wire, posting_to_wire};
 use crate::machine::invoicing::archive::{archive, read_series, sort_series};
 use crate::machine::invoicing::fold_source::NoSource;
+use crate::machine::numbering::assignment::InvoiceNumber;
 use crate::machine::state::{Blobs, SlotData};
 use crate::usage::counter::SideCell;
 use crate::usage::observation::ObservationKey;
@@ -64,6 +66,7 @@ impl RowWriter {
         &mut self,
         (data, plain): (&SlotData, &PlainRoot),
         (bill, currency): (&PlainBill, Currency),
+        number: Option<&InvoiceNumber>,
         corrected: Option<&IssuedBill>,
     ) {
         let (row, page) = (&mut self.row, &mut self.page);
@@ -77,9 +80,15 @@ impl RowWriter {
         row.bytes(hash_bytes(&bill.archive));
 
         let is_general = plain.cut.as_ref().is_some_and(|cut| cut.machine >= GENERAL_MACHINE);
-        match is_general && (plain.extras.is_some() || bill.details.is_some()) {
-            true => row.bytes(&details_of(plain, bill, corrected).encode_to_vec()),
-            false => row.extend(is_general.then_some(0)),
+        let has_details = is_general && (plain.extras.is_some() || bill.details.is_some());
+        if has_details || number.is_some() {
+            let mut details = if has_details { details_of(plain, bill, corrected) } else { RowDetails::default() };
+            if let Some(number) = number {
+                (details.pattern, details.counter) = (page.add_pattern(number.pattern()), number.counter);
+            }
+            details.encode_length_delimited(row).expect("a vector takes any number of bytes");
+        } else {
+            row.extend(is_general.then_some(0));
         }
         if bill.archive.is_none() {
             data.series_of_plain(plain).for_each(|series| self.add_series(data, series, plain, is_general));
@@ -150,6 +159,7 @@ fn details_of(plain: &PlainRoot, bill: &PlainBill, corrected: Option<&IssuedBill
             .correction()
             .filter(|_| corrected.is_some())
             .map_or(Vec::new(), |own| wire(&own.postings)),
+        ..RowDetails::default()
     }
 }
 
@@ -173,12 +183,28 @@ pub(super) struct ClosedRow {
     /// In the order of an archive.
     pub series: Vec<ArchivedSeries>,
     pub payable: Money,
+    invoice_number: Option<Arc<str>>,
     currency: Currency,
     archive: Option<Hash>,
     details: RowDetails,
 }
 
 impl PlainPage {
+    /// The position of a pattern, which is added if it is new.
+    fn add_pattern(&mut self, pattern: &str) -> u32 {
+        let known = self.patterns.iter().position(|own| own == pattern);
+        known.unwrap_or_else(|| {
+            self.patterns.push(pattern.to_owned());
+            self.patterns.len() - 1
+        }) as u32
+    }
+
+    /// The invoice number of a row's bill.
+    pub(super) fn invoice_number_of(&self, row: &PlainRow<'_>) -> Option<Arc<str>> {
+        let pattern = self.patterns.get(row.details.pattern as usize).filter(|_| row.details.counter > 0)?;
+        Some(NumberPattern::of(pattern).number(row.details.counter).into())
+    }
+
     fn packed_rows(&self) -> impl Iterator<Item = Result<Unpacker<'_>, &'static str>> {
         let mut rows = Unpacker(&self.rows);
         std::iter::from_fn(move || (!rows.is_empty()).then(|| rows.bytes().map(Unpacker)))
@@ -221,8 +247,9 @@ impl PlainPage {
             plain.change_extras(|extras| extras.carried = row.details.carried.as_slice().into());
         }
         let (series, currency) = (self.series_of(&row).map_err(unreadable)?, self.currency_of(&row)?);
+        let (invoice_number, issued_at) = (self.invoice_number_of(&row), Timestamp(self.issued_at));
         let PlainRow { body, payable, archive, details, .. } = row;
-        Ok(ClosedRow { plain, body, issued_at: Timestamp(self.issued_at), series, payable, currency, archive, details })
+        Ok(ClosedRow { plain, body, issued_at, series, payable, invoice_number, currency, archive, details })
     }
 
     fn series_of(&self, row: &PlainRow<'_>) -> Result<Vec<ArchivedSeries>, &'static str> {
@@ -297,6 +324,9 @@ impl ClosedRow {
             &CycleBills { cycle: self.plain.until, bills: bill.as_slice(), postings, archive },
             self.issued_at,
         )?;
+        if let Phase::Issued { bills, .. } = &mut cycles.cut[0].phase {
+            bills.iter_mut().for_each(|bill| bill.invoice_number.clone_from(&self.invoice_number));
+        }
         cycles.store_oldest(|own| {
             record = Some(own);
             Hash::default()

@@ -148,7 +148,7 @@ impl PlainRoot {
         self.extras.as_ref().map_or(0, |extras| extras.late)
     }
 
-    pub(super) fn late_due(&self) -> u64 {
+    pub(in crate::machine) fn late_due(&self) -> u64 {
         self.extras.as_ref().map_or(0, |extras| extras.late_due)
     }
 

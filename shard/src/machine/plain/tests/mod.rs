@@ -1,6 +1,7 @@
 //! Tests of plain customers.
 
 mod equivalence_test;
+mod numbering_test;
 mod plain_test;
 mod return_test;
 mod test_node;

@@ -1,0 +1,117 @@
+//! Decides which agreed bills get an invoice number, and from which series. The leader reserves numbers by this rule,
+//! and the state machine assigns them by it.
+//!
+//! The series depends on the time of the cutoff or of the bill run's start. That time is in the replicated state, so
+//! the series cannot change with the year between reservation and issue.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::base::hash::Hash;
+use crate::base::id::CatalogueName;
+use crate::base::money::Money;
+use crate::base::numbering::{NumberPattern, NumberingDocument};
+use crate::base::time::{CycleId, Timestamp};
+use crate::machine::command::{BilledRoot, CatalogueVersion, PlainBill};
+use crate::machine::customers::roots::Root;
+use crate::machine::state::{SlotData, governing};
+use crate::pricing::catalogue::Catalogue;
+
+/// A series in one year.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct NumberSeries {
+    pub pattern: String,
+    year: i16,
+}
+
+/// A bill that needs a number.
+pub(super) struct NumberNeed {
+    /// In the list of agreed bills.
+    pub position: usize,
+    pub cycle: CycleId,
+    pub series: Rc<NumberSeries>,
+}
+
+/// The series for invoices and for credit notes.
+struct SeriesPair([Rc<NumberSeries>; 2]);
+
+impl SeriesPair {
+    fn need(&self, position: usize, cycle: CycleId, payable: Money) -> Option<NumberNeed> {
+        let series = &self.0[usize::from(payable < Money::ZERO)];
+        (!payable.is_zero()).then(|| NumberNeed { position, cycle, series: series.clone() })
+    }
+}
+
+/// The number settings of a shard's catalogues.
+#[derive(Clone, Copy)]
+pub(in crate::machine) struct NumberRules<'a> {
+    pub catalogues: &'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
+    pub compiled: &'a BTreeMap<Hash, Arc<Catalogue>>,
+}
+
+impl<'a> NumberRules<'a> {
+    /// The needs of one customer's close or bill run. There are none if it is no longer in progress.
+    pub(super) fn needs_of_root(&self, data: &SlotData, root: &Root, billed: &BilledRoot) -> Vec<NumberNeed> {
+        let started = root.exception().map(|row| &row.cycles).and_then(|cycles| match billed.run {
+            Some(index) => cycles.run.as_ref().filter(|run| run.index == index).map(|run| run.at),
+            None => cycles.find(billed.cycle).filter(|cut| cycles.closing() == Some(cut.cycle)).map(|cut| cut.at),
+        });
+        let Some(series) = started.and_then(|at| self.series(data, root, at)) else { return Vec::new() };
+        billed.payables.iter().enumerate().filter_map(|(at, payable)| series.need(at, billed.cycle, *payable)).collect()
+    }
+
+    /// The needs of a bulk close. Corrections come last, so that each cycle takes one range of numbers.
+    pub(super) fn needs_of_plain(&self, data: &SlotData, bills: &[PlainBill]) -> Vec<NumberNeed> {
+        let versions = || data.catalogues.iter().filter_map(|name| self.catalogues.get(name)).flatten();
+        if versions().all(|version| self.settings(version).is_none()) {
+            return Vec::new();
+        }
+
+        // All customers of a cut share its time, and plain customers have no time zone.
+        let differs_by_customer = versions().any(|version| !version.not_for.is_empty());
+        let mut by_catalogue: BTreeMap<(u16, Option<u64>), Option<SeriesPair>> = BTreeMap::new();
+        let (mut closes, mut corrections) = (Vec::with_capacity(bills.len()), Vec::new());
+        for (position, bill) in bills.iter().enumerate() {
+            let Some(root @ Root::Plain(plain)) = data.roots.get(bill.number) else { continue };
+            let Some(cut) = &plain.cut else { continue };
+            let version = differs_by_customer.then(|| self.version(data, root, cut.at.cycle())).flatten();
+            let series = by_catalogue.entry((root.catalogue(), version.map(|own| own.version)));
+            let Some(series) = series.or_insert_with(|| self.series(data, root, cut.at)) else { continue };
+            if bill.body.is_some() {
+                closes.extend(series.need(position, plain.until, bill.payable));
+            }
+            if let Some(correction) = bill.correction().filter(|own| own.body.is_some() && plain.late_due() > 0) {
+                corrections.extend(series.need(position, plain.until.previous(), correction.payable));
+            }
+        }
+        closes.append(&mut corrections);
+        closes
+    }
+
+    /// Where a new series starts: at the highest `first` of the catalogues that share it, whichever bills first.
+    pub(super) fn first_of(&self, NumberSeries { pattern, year }: &NumberSeries) -> u64 {
+        let wanted = NumberPattern::of(pattern).series();
+        let stated = |versions: &Vec<CatalogueVersion>| {
+            let mut all = versions.iter().rev().filter_map(|own| self.settings(own)).flat_map(|own| own.series());
+            all.find(|own| NumberPattern::of(&own.pattern_in(*year)).series() == wanted).map(|own| own.first_in(*year))
+        };
+        self.catalogues.values().filter_map(stated).max().unwrap_or(1)
+    }
+
+    fn series(&self, data: &SlotData, root: &Root, at: Timestamp) -> Option<SeriesPair> {
+        let month = root.calendar().local(at).cycle();
+        let NumberingDocument { invoices, credit_notes } = self.settings(self.version(data, root, month)?)?;
+        let (both, year) = ([invoices, credit_notes.as_ref().unwrap_or(invoices)], month.year());
+        Some(SeriesPair(both.map(|own| Rc::new(NumberSeries { pattern: own.pattern_in(year), year }))))
+    }
+
+    fn version(&self, data: &SlotData, root: &Root, month: CycleId) -> Option<&'a CatalogueVersion> {
+        let versions = self.catalogues.get(&data.catalogues[usize::from(root.catalogue())])?;
+        governing(versions, root.name(), month).or(versions.first())
+    }
+
+    fn settings(&self, version: &CatalogueVersion) -> Option<&'a NumberingDocument> {
+        self.compiled.get(&version.hash)?.numbering.as_ref()
+    }
+}

@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 
 use super::document::ContractDocument;
+use super::document_clause::FeeBase;
 use super::document_scope::TierModel;
 use super::steps::Steps;
 use super::subscription::{PlanSubscription, SubscribedItem};
@@ -18,6 +19,7 @@ use crate::pricing::document::CatalogueDocument;
 use crate::pricing::document_fee::FeePeriod;
 use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::document_price::{Model, TierBound};
+use crate::pricing::order::Stage;
 use crate::pricing::rate::Ladder;
 
 /// The amount that examples are told by.
@@ -49,8 +51,14 @@ pub fn of_catalogue(document: &CatalogueDocument, catalogue: &Catalogue) -> Vec<
 pub fn of_contract(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem> {
     let Ok(contract) = Contract::read(document) else { return Vec::new() };
     let mut hints = Hints::new(catalogue);
+    let prepayment = contract
+        .clauses
+        .iter()
+        .find(|own| matches!(own.mechanism, Mechanism::Prepayment(_)) && own.scope.is_everything());
     for (index, clause) in contract.clauses.iter().enumerate() {
-        hints.clause(clause, contract.plans().next().is_some(), &DocumentPath::top().key("clauses").index(index));
+        let path = DocumentPath::top().key("clauses").index(index);
+        hints.clause(clause, contract.plans().next().is_some(), &path);
+        hints.beside_prepayment(clause, prepayment, &contract, &path);
     }
     for (index, own) in contract.subscriptions.iter().enumerate() {
         if let SubscribedItem::Plan(subscription) = &own.what {
@@ -199,6 +207,42 @@ impl<'c> Hints<'c> {
             let help = "give the price `model: graduated`, or leave its SKUs out of the clause's `scope`";
             self.problems.hint(path, message, help);
         }
+    }
+
+    /// Rules that surprise in a contract whose `prepayment` pays for all kinds of charges.
+    fn beside_prepayment(
+        &mut self,
+        clause: &Clause,
+        prepayment: Option<&Clause>,
+        contract: &Contract,
+        path: &DocumentPath,
+    ) {
+        let Some(Clause { id: prepaid, exclude, .. }) = prepayment else { return };
+        let (id, stages) = (&clause.id, contract.stages.as_ref().unwrap_or(&self.catalogue.stages));
+        let position = |stage| stages.iter().position(|own| *own == stage);
+        let (message, help) = match &clause.mechanism {
+            Mechanism::PercentFee(fee)
+                if fee.base == FeeBase::Net && position(Stage::Prepayment) < position(Stage::Fees) =>
+            {
+                (
+                    format!("clause {id} charges no percentage on the usage that prepayment {prepaid} pays for"),
+                    "to include prepaid usage, set `base: list`, or put `fees` before `prepayment` in `stages`",
+                )
+            }
+            Mechanism::Commitment(_) if position(Stage::Prepayment) < position(Stage::Shortfall) => (
+                format!("a shortfall of clause {id} is billed in full, even if prepayment {prepaid} is not used up"),
+                "if the prepayment is the whole commitment, remove the commitment and give the prepayment an `until`",
+            ),
+            Mechanism::Prepayment(_) if id == prepaid && exclude.is_empty() && contract.plans().next().is_some() => (
+                format!(
+                    "prepayment {id} also pays plan fees; at a plan switch, the unused part of the old fee returns to \
+                     the prepayment, and only the next cycle can spend it"
+                ),
+                "to set the old fee off against the new one, limit the prepayment's `scope` to usage",
+            ),
+            _ => return,
+        };
+        self.problems.hint(path, message, help);
     }
 
     /// Several seats of plans on which nothing goes by the seat.

@@ -1,4 +1,4 @@
-//! Hints about clauses that an annual volume price bypasses.
+//! Hints about clauses that an annual volume price or a prepayment bypasses.
 
 use serde_json::{Value, json};
 
@@ -7,6 +7,10 @@ use crate::pricing::catalogue::Catalogue;
 
 /// The hints of a clause on a price of 1 a unit up to 100 units, and of `rate` above.
 fn hints(clause: &Value, model: &str, period: &str, rate: &str) -> Vec<String> {
+    hints_of(json!({"clauses": [clause]}), model, period, rate)
+}
+
+fn hints_of(mut contract: Value, model: &str, period: &str, rate: &str) -> Vec<String> {
     let catalogue = json!({
         "kind": "Catalogue", "name": "shop", "currency": "EUR", "effective": "2025-01",
         "meters": [{"id": "api", "service": "api", "usage_type": "units"}],
@@ -15,7 +19,8 @@ fn hints(clause: &Value, model: &str, period: &str, rate: &str) -> Vec<String> {
             "tiers": [{"up_to": "100", "rate": "1"}, {"rate": rate}]}],
     });
     let catalogue = Catalogue::compile(&serde_json::from_value(catalogue).unwrap()).unwrap();
-    let contract = json!({"kind": "Contract", "customer": "acme", "effective": "2025-01", "clauses": [clause]});
+    (contract["kind"], contract["customer"], contract["effective"]) =
+        (json!("Contract"), json!("acme"), json!("2025-01"));
     let hints = of_contract(&serde_json::from_value(contract).unwrap(), &catalogue);
     hints.into_iter().map(|hint| hint.message).collect()
 }
@@ -33,4 +38,26 @@ fn a_clause_gets_a_hint_only_where_repricing_earlier_months_bypasses_it() {
         assert_eq!(hints(&clause, "graduated", "contract_year", harmful), [""; 0]);
         assert_eq!(hints(&clause, "volume", "cycle", harmful), [""; 0]);
     }
+}
+
+#[test]
+fn a_prepayment_gets_hints_about_fees_shortfalls_and_plan_switches() {
+    let hints = |contract| hints_of(contract, "graduated", "cycle", "0.5");
+    let wallet = json!({"id": "wallet", "mechanism": "prepayment", "amount": "1200"});
+    let support = |base| json!({"id": "support", "mechanism": "percent_fee", "percent": "10", "base": base});
+    let commitment = json!({"id": "deal", "mechanism": "commitment", "years": ["1200"], "percent": "5"});
+    let plan = json!({"id": "main", "plan": "pro", "from": "2025-01-01"});
+    for (contract, effect) in [
+        (json!({"clauses": [wallet, support("net")]}), "charges no percentage"),
+        (json!({"clauses": [wallet, commitment]}), "billed in full"),
+        (json!({"clauses": [wallet], "subscriptions": [plan]}), "only the next cycle"),
+    ] {
+        let found = hints(contract);
+        assert!(found.len() == 1 && found[0].contains(effect), "{effect}: {found:?}");
+    }
+
+    let fees_first = ["usage", "fees", "prepayment", "rounding"];
+    assert_eq!(hints(json!({"clauses": [wallet, support("net")], "stages": fees_first})), [""; 0]);
+    assert_eq!(hints(json!({"clauses": [wallet, support("list")]})), [""; 0]);
+    assert_eq!(hints(json!({"clauses": [support("net"), commitment]})), [""; 0]);
 }

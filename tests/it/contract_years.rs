@@ -54,6 +54,9 @@ const MEETS: &[&str] = &[
     "a year added up",
     "paid_ahead",
     "tally",
+    "discount_ahead",
+    "pool_discounted",
+    "liability",
 ];
 
 #[test]

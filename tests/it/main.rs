@@ -29,6 +29,7 @@ mod record_ids;
 mod reports;
 mod resharding;
 mod restart;
+mod reversals;
 mod rolling;
 mod scaling;
 mod simulation;

@@ -149,8 +149,7 @@ impl DifferentialTest {
         let gave_back = |cycle: Cycle, since: Option<u64>| {
             let mut later = cycles.off_cycle.iter().filter(|own_run| own_run.run.cycle > cycle_id(cycle));
             let is_below_zero = |own: &Posting| own.amount < Money::ZERO;
-            let can_be_drawn =
-                |own: &Posting| matches!(own.balance.kind, BalanceKind::Credit | BalanceKind::Prepayment);
+            let can_be_drawn = |own: &Posting| DRAWN.iter().any(|(kind, _)| *kind == own.balance.kind);
             let mut closed = cycles.cut.iter().filter(|cut| cut.cycle > cycle_id(cycle)).flat_map(|cut| &cut.postings);
             closed.any(|own| can_be_drawn(own) && is_below_zero(own))
                 || later.any(|own_run| Some(own_run.run.index) > since && own_run.postings.iter().any(is_below_zero))

@@ -118,7 +118,9 @@ impl ComparedBills {
                 shown.unpriced.push((series_of(&item.series), item.reason.name().to_owned(), counted));
             }
         }
-        let posted = postings(bills);
+        // The value of prepayments is checked in the journal.
+        let mut posted = postings(bills);
+        posted.retain(|own| !own.balance.is_valuation());
         shown.postings = posted.iter().map(|own| (own.balance.to_string(), exact(&own.amount.to_string()))).collect();
         shown.sorted()
     }

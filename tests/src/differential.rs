@@ -27,6 +27,7 @@ use serde_json::Value;
 
 use crate::billing_run::{BillingRun, InjectedBug};
 use crate::compare::{compare, key_of, series_of};
+use crate::journal::Journal;
 use crate::machine::Machine;
 use crate::model::calendar::{Cycle, cycle_name, cycle_of, start_of};
 use crate::model::exact::{Exact, text};
@@ -64,6 +65,8 @@ pub struct DifferentialTest {
     /// Refunds by the hash of their body, and what was paid back by payer and number of the bill.
     pub(crate) refunds: BTreeMap<Hash, BillBody>,
     pub(crate) refunded: BTreeMap<(String, u64), Exact>,
+    /// The exported journal of each root.
+    pub(crate) journals: BTreeMap<String, Journal>,
     /// Put in to see that it is found.
     pub bug: Option<&'static InjectedBug>,
     /// How often each verdict was given: what a history never meets, it does not test.
@@ -86,7 +89,18 @@ impl DifferentialTest {
         let ledger = Ledger::default();
         let (issued, archives) = (BTreeMap::new(), BTreeMap::new());
         let (refunds, refunded, numbers, met) = Default::default();
-        DifferentialTest { machine, ledger, numbers, issued, archives, refunds, refunded, bug: None, met }
+        DifferentialTest {
+            machine,
+            ledger,
+            numbers,
+            issued,
+            archives,
+            refunds,
+            refunded,
+            journals: BTreeMap::new(),
+            bug: None,
+            met,
+        }
     }
 
     /// A new catalogue version, effective from a cycle on.
@@ -219,6 +233,7 @@ impl DifferentialTest {
         assert_eq!(self.machine.done(billed.clone()), Done::Changed);
         assert_eq!(self.machine.done(billed), Done::Unchanged);
         self.check_balances(root, cycle, &bodies);
+        self.journals.entry(root.to_owned()).or_default().book(&bodies);
     }
 
     /// Bills or estimates on both sides, to the last digit.

@@ -20,6 +20,7 @@ pub mod fold;
 pub mod groups;
 pub mod history;
 pub mod imported_customers;
+pub mod journal;
 pub mod layouts;
 pub mod machine;
 pub mod members;

@@ -220,7 +220,7 @@ impl DifferentialTest {
         };
 
         // The engine and the model must agree on the balances and the amount.
-        let balances = body.iter().flat_map(|body| &body.balances);
+        let balances = body.iter().flat_map(|body| &body.balances).filter(|own| !own.key.is_valuation());
         let balances = balances.map(|own| (own.key.to_string(), exact(&own.change.to_string())));
         assert_eq!(balances.collect::<BTreeMap<String, Exact>>(), noted, "what a refund of {of:?} notes");
         let back = body.as_ref().map(|body| -exact(&body.payable.to_string()));
@@ -259,6 +259,7 @@ impl DifferentialTest {
             failure: None,
         };
         self.machine.done(Command::Billed { slot: slot_of(root), roots: vec![billed] });
+        self.journals.entry(root.to_owned()).or_default().book(bodies);
         if let (Some(body), Some(back)) = (body, back) {
             assert_eq!(self.machine.done(run), claimed, "also once it is made");
             self.refunds.insert(body_hash(&encode(&body)), body);

@@ -11,6 +11,7 @@ use reckoner_shard::pricing::order::Stage;
 
 use crate::error::Error;
 use crate::invoice::issued::{Invoice, kind_of};
+use crate::invoice::summary::voided_bill;
 
 /// The charge categories of FOCUS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +45,11 @@ impl<'i> Charge<'i> {
         Charge { line, category, list: amount, contracted: amount, effective: amount, billed: amount, clauses }
     }
 
+    fn negated(self) -> Charge<'i> {
+        let Charge { list, contracted, effective, billed, .. } = self;
+        Charge { list: -list, contracted: -contracted, effective: -effective, billed: -billed, ..self }
+    }
+
     /// FOCUS has no price below zero, which a private rate could leave on a correction.
     fn keeps_its_sign(&self, change: Money) -> bool {
         !self.list.is_zero() && (self.contracted.0 + change.0).signum() != -self.list.0.signum()
@@ -59,6 +65,9 @@ impl<'i> Charge<'i> {
 
 /// The charges of a bill, in the order of its lines.
 pub fn charges(invoice: &Invoice) -> Result<Vec<Charge<'_>>, Error> {
+    if let Some(voided) = voided_bill(invoice) {
+        return Ok(charges(voided)?.into_iter().map(Charge::negated).collect());
+    }
     let mut all: Vec<Charge<'_>> = Vec::new();
     let mut of_items: BTreeMap<Option<u32>, Vec<usize>> = BTreeMap::new();
     let is_zero_tax = |line: &Line| line.stage == Stage::Tax && line.amount.is_zero();

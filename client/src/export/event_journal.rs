@@ -205,10 +205,13 @@ async fn read(reader: &InvoiceReader, event: Event) -> Result<Transaction, Error
     let request = ShowBillsRequest { number, cycle, ..ShowBillsRequest::default() };
     let invoice = reader.all(&customer, request).await?.pop().ok_or(missing)?;
 
-    let currency = invoice.body.currency;
     let split = reader.offload.run(move || income_split(&invoice)).await?;
     transaction.postings.retain(|posting| posting.account != SALES);
-    transaction.postings.extend(split.into_iter().map(|(account, amount)| Posting { account, amount, currency }));
+    transaction.postings.extend(split.into_iter().map(|(account, amount, currency)| Posting {
+        account,
+        amount,
+        currency,
+    }));
     Ok(transaction)
 }
 

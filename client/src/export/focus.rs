@@ -15,6 +15,7 @@ use super::commitments::commitment_id;
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};
 use super::table::{Column, Row};
 use crate::invoice::issued::Invoice;
+use crate::invoice::summary::voided_bill;
 
 pub const COST_AND_USAGE: &[Column] = &[
     ("BilledCost", Decimal),
@@ -109,7 +110,10 @@ pub fn cost_and_usage(invoice: &Invoice, charges: &[Charge<'_>], commitments: &B
     let mut shared = of_bill(invoice, COST_AND_USAGE);
     shared.set("BillingAccountName", invoice.payer_name()).set("BillingAccountType", "Payer");
     shared.set("ServiceProviderName", issuer).set("HostProviderName", issuer).set("x_Customer", body.root.as_str());
-    shared.set("ChargeClass", matches!(&*invoice.kind, "correction" | "refund").then_some("Correction"));
+    shared.set(
+        "ChargeClass",
+        matches!(&*invoice.kind, "correction" | "refund" | "void" | "reissue").then_some("Correction"),
+    );
 
     let row = |charge: &Charge<'_>| {
         let (mut row, service) = (shared.clone(), service_of(invoice, charge));
@@ -150,7 +154,8 @@ pub fn invoice_detail(invoice: &Invoice, charges: &[Charge<'_>]) -> Vec<Row> {
     shared.set("InvoiceIssueStatus", "Issued").set("PaymentTerms", format!("Net {}", invoice.payment_days()));
     shared.set("PaymentDueDate", invoice.due_day().map(|day| invoice.calendar.instant(day)));
     shared.set("PurchaseOrderNumber", invoice.bill_to().and_then(|own| own.reference.clone()));
-    shared.set("ReferenceInvoiceId", invoice.amends.original.as_deref().unwrap_or(&invoice.number));
+    let original = invoice.amends.original.as_deref().unwrap_or(&invoice.number);
+    shared.set("ReferenceInvoiceId", invoice.printed_number(original));
 
     let row = |((category, service), amount): ((Category, &str), Money)| {
         let (mut row, name) = (shared.clone(), invoice.seller.service(service));
@@ -179,7 +184,8 @@ fn of_bill(invoice: &Invoice, columns: &'static [Column]) -> Row {
     let (mut row, body, period) = (Row::new(columns), &invoice.body, invoice.period());
     row.set("BillingAccountId", body.payer.as_str()).set("BillingCurrency", body.currency.to_string());
     row.set("BillingPeriodStart", period.from).set("BillingPeriodEnd", period.until);
-    row.set("InvoiceId", &*invoice.number).set("InvoiceIssuerName", &*invoice.seller.issuer.name);
+    row.set("InvoiceId", invoice.printed_number(&invoice.number));
+    row.set("InvoiceIssuerName", &*invoice.seller.issuer.name);
     row
 }
 
@@ -195,7 +201,9 @@ fn set_series(row: &mut Row, item: &Item) {
 /// FOCUS has a cost be its quantity times a price that is not below zero. So where packages, parts of periods or an
 /// exchange make the line's own rate another one, the price follows from the cost.
 fn set_price(row: &mut Row, invoice: &Invoice, charge: &Charge<'_>, (line, item): (&Line, &Item)) {
-    let counted = line.quantity.filter(|own| !own.is_zero());
+    // The charges of a void have the lines of the bill that it cancels.
+    let sign = if voided_bill(invoice).is_some() { -1 } else { 1 };
+    let counted = line.quantity.filter(|own| !own.is_zero()).map(|own| Quantity(sign * own.0));
     let unit = Some(&*item.unit).filter(|unit| counted.is_some() && !unit.is_empty()).unwrap_or(UNITS);
     let quantity = counted.unwrap_or(Quantity::ONE);
     let quantity = if charge.list.is_zero() { quantity } else { Quantity(quantity.0.abs() * charge.list.0.signum()) };
@@ -209,7 +217,7 @@ fn set_price(row: &mut Row, invoice: &Invoice, charge: &Charge<'_>, (line, item)
         row.set("ConsumedQuantity", counted.unwrap_or_default()).set("ConsumedUnit", unit);
     }
 
-    let LineView { made_by, tier, .. } = LineView::new(&invoice.body, line);
+    let LineView { made_by, tier, .. } = LineView::new(&voided_bill(invoice).unwrap_or(invoice).body, line);
     let id = match (&line.source, tier) {
         (Source::Fee { fee, .. }, _) => fee.to_string(),
         (Source::FreeUnits { .. } | Source::FreePool { .. }, _) => format!("{}/free", made_by.name()),
@@ -239,7 +247,7 @@ fn service_of<'i>(invoice: &'i Invoice, charge: &Charge<'_>) -> &'i str {
 }
 
 fn detail_id(invoice: &Invoice, category: Category, service: &str) -> String {
-    format!("{}/{category:?}/{service}", invoice.number)
+    format!("{}/{category:?}/{service}", invoice.printed_number(&invoice.number))
 }
 
 /// The days of a recurring fee, else the cycle.

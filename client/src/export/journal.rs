@@ -10,31 +10,41 @@ use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
+use super::prepayments::{Credits, revalue, valued_prepayments};
 use crate::error::Error;
 use crate::invoice::issued::Invoice;
-use crate::invoice::summary::{SumKind, summary};
+use crate::invoice::summary::{SumKind, summary, voided_bill};
 
 const RECEIVABLE: &str = "Assets:Receivable";
 
 /// The transaction of a bill in one of the two dialects. Its accounts are added to those that are `used`.
 pub fn transaction(invoice: &Invoice, dialect: Dataset, used: &mut BTreeSet<String>) -> Result<String, Error> {
     let (body, day) = (&invoice.body, invoice.day().date());
-    let (payer, what) = (body.payer.as_str(), format!("{} {} {}", invoice.number, invoice.kind, body.cycle));
+    let number = invoice.printed_number(&invoice.number);
+    let (payer, what) = (body.payer.as_str(), format!("{number} {} {}", invoice.kind, body.cycle));
     let mut text = match dialect {
         Dataset::Beancount => format!("{day} * {} {}\n", quoted(payer), quoted(&what)),
         // A semicolon would begin a comment, a bar ends the payee, and a bracket first begins a code.
         _ => format!("{day} * () {} | {}\n", payer.replace([';', '|'], "_"), what.replace(';', "_")),
     };
 
-    for (account, amount) in std::iter::once((RECEIVABLE.to_owned(), body.payable)).chain(income_split(invoice)?) {
-        text += &posting_line(&account, amount, body.currency);
+    let receivable = (RECEIVABLE.to_owned(), body.payable, body.currency);
+    for (account, amount, currency) in std::iter::once(receivable).chain(income_split(invoice)?) {
+        text += &posting_line(&account, amount, currency);
         used.insert(account);
     }
     Ok(text + "\n")
 }
 
-/// The postings that stand against a bill's receivable: income by service, taxes, prepayments.
-pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money)>, Error> {
+/// The postings that stand against a bill's receivable: income by service, taxes, prepayments. A prepayment keeps the
+/// currency of its purchase.
+pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money, Currency)>, Error> {
+    if let Some(voided) = voided_bill(invoice) {
+        return Ok(income_split(voided)?
+            .into_iter()
+            .map(|(account, amount, currency)| (account, -amount, currency))
+            .collect());
+    }
     let mut sums: BTreeMap<SumKind, Money> = summary(invoice)?.into_iter().map(|own| (own.kind, own.amount)).collect();
 
     // What a refund takes of a prepayment was never income. Its purchase has charged a tax that is in the price to its
@@ -46,17 +56,22 @@ pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money)>, Error> {
         sums.entry(SumKind::Prepayment).or_default().0 -= amount.0;
         sums.entry(SumKind::Service(service)).or_default().0 += amount.0 - net.0;
     }
-    let sums = sums.into_iter().filter(|(_, amount)| !amount.is_zero());
+    let mut credits: Credits = sums.into_iter().map(|(kind, amount)| ((invoice.body.currency, kind), amount)).collect();
+    revalue(invoice, &mut credits)?;
+
+    let sums = credits.into_iter().filter(|(_, amount)| !amount.is_zero());
     let component = if invoice.body.machine == FIRST_MACHINE { ascii_component } else { component };
-    Ok(sums.map(|(kind, amount)| (account_of(&kind, component), -amount)).collect())
+    Ok(sums.map(|((currency, kind), amount)| (account_of(&kind, component), -amount, currency)).collect())
 }
 
-/// What a refund pays back of each prepayment that was not used yet, with the service of its purchase.
+/// What a refund pays back of each prepayment that was not used yet, with the service of its purchase. Prepayments
+/// whose value the refund posts are left out.
 fn refunded_prepayments(refund: &Invoice) -> Result<Vec<(String, Money)>, Error> {
     let Some(billed) = &refund.refunds else { return Ok(Vec::new()) };
     let (decimals, mut all) = (refund.body.currency.minor_unit() as i32, Vec::new());
     let purchases = billed.body.lines.iter().filter(|line| billed.buys_prepayment(line));
-    for item in purchases.filter_map(|line| billed.body.item(line)) {
+    let valued = valued_prepayments(refund);
+    for item in purchases.filter_map(|line| billed.body.item(line)).filter(|item| !valued.contains(item.sku.as_str())) {
         let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
         if let Some(own) = refund.body.balances.iter().find(|own| own.key == unused) {
             let amount = billed.converted(own.change)?.round(decimals, Rounding::HalfUp);

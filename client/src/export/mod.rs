@@ -12,5 +12,6 @@ mod journal;
 pub mod parquet;
 pub(crate) mod partitions;
 mod plain;
+mod prepayments;
 pub mod run;
 pub mod table;

@@ -42,8 +42,19 @@ pub struct Sum {
     pub base: Money,
 }
 
+/// The bill that a void cancels. A void takes its sums from that bill, so that both are rounded and classified alike.
+pub(crate) fn voided_bill(invoice: &Invoice) -> Option<&Invoice> {
+    invoice.refunds.as_deref().filter(|_| invoice.body.difference.is_some())
+}
+
 /// The sums of a bill.
 pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
+    if let Some(voided) = voided_bill(invoice) {
+        return Ok(summary(voided)?
+            .into_iter()
+            .map(|own| Sum { amount: -own.amount, base: -own.base, ..own })
+            .collect());
+    }
     let body = &invoice.body;
     let mut exact: BTreeMap<SumKind, (Money, Money)> = BTreeMap::new();
     let rated = body.rated_lines().len();

@@ -65,6 +65,8 @@ pub struct Draft<'a> {
     pub returned_tallies: Vec<ReturnedTally<'a>>,
     /// The items of `year to date` lines of clauses, each with the items that a later clause must hold to count it.
     pub year_to_date: BTreeMap<usize, Vec<usize>>,
+    /// Of those items below zero: the weights of money (`None`) and of the funders that still await their share.
+    pub(super) year_to_date_funding: Vec<(usize, BTreeMap<Option<BalanceKey>, Money>)>,
 }
 
 /// The lines of one item so far.
@@ -123,6 +125,7 @@ impl<'a> Draft<'a> {
             tallies: BTreeMap::new(),
             returned_tallies: Vec::new(),
             year_to_date: BTreeMap::new(),
+            year_to_date_funding: Vec::new(),
         }
     }
 
@@ -305,6 +308,11 @@ impl<'a> Draft<'a> {
             _ => None,
         })
     }
+}
+
+/// The sum that some drafts post to a balance so far. `None` on overflow.
+pub(super) fn change_of(balance: &BalanceKey, drafts: &[Draft<'_>]) -> Option<Money> {
+    checked_sum(drafts.iter().filter_map(|draft| Some(draft.balances.get(balance)?.change)))
 }
 
 /// An item of a draft, both by their places.
@@ -553,7 +561,7 @@ impl<'a> Terms<'a> {
     }
 
     /// What earlier bills of the cycle gave back to a balance that had paid for something. `None` on overflow.
-    fn restored(&self, balance: &BalanceKey) -> Option<Money> {
+    pub(super) fn restored(&self, balance: &BalanceKey) -> Option<Money> {
         let is_it = |key: &BalanceKey| key.paid().and_then(|(_, by)| by).is_some_and(|by| by == *balance);
         let ahead = self.drawn.iter().filter(|(key, amount)| **amount < Money::ZERO && is_it(key));
         checked_sum(ahead.map(|(_, amount)| -*amount))

@@ -70,6 +70,7 @@ pub(super) fn fold_under<'a>(
         cycle,
         calendar: &hierarchy.calendar,
         plans,
+        machine: input.machine,
         balances: &input.balances,
         interim: input.interim,
         spans: &spans,
@@ -117,6 +118,7 @@ pub(super) fn fold_under<'a>(
         for stage in stages.iter().filter(|stage| with_clauses & bit(stage) != 0 && **stage != Stage::Rounding) {
             terms.apply_with(*stage, &mut drafts, &mut memory.charge_names)?;
         }
+        terms.refill_funders(None, &mut drafts)?;
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;
     } else {
         notes(None).add(&mut drafts).ok_or_else(paid_overflow)?;

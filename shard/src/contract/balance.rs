@@ -92,6 +92,20 @@ pub enum BalanceKind {
     /// What of `Refunded` went back with other taxes than its fee has, as `*`, and beside that the base of each of
     /// these taxes. A base is below zero where a refund has taken back a tax that its bill had returned.
     RefundedBase,
+    /// The amount that a lasting discount took off a fee in advance. It names the subscription and the discount.
+    DiscountAhead,
+    /// The same for a pool of a contract year.
+    PoolDiscounted,
+    /// The part of `RefundedUse` that a correction has reversed. It pays only for usage of the corrected cycle.
+    ReversedUse,
+    /// The amount of a prepayment that one cycle sold, which is a lot. It names the clause, the currency and the cycle.
+    LotAmount,
+    /// The price of a lot without tax, in the currency of its bill.
+    LotValue,
+    /// The unused amount of a lot that credit notes have returned.
+    LotRefunded,
+    /// The value of a prepayment's unspent lots in one currency. It names the clause and the currency.
+    Liability,
 }
 
 /// What a clause of a contract year counts of a charge. Where a share of the charge comes back, that share of the tally
@@ -104,7 +118,7 @@ pub struct Tally {
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 37] = [
+const KINDS: [(BalanceKind, &str); 44] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -142,14 +156,24 @@ const KINDS: [(BalanceKind, &str); 37] = [
     (BalanceKind::Allowance, "allowance"),
     (BalanceKind::CarriedOver, "carried_over"),
     (BalanceKind::RefundedBase, "refunded_base"),
+    (BalanceKind::DiscountAhead, "discount_ahead"),
+    (BalanceKind::PoolDiscounted, "pool_discounted"),
+    (BalanceKind::ReversedUse, "reversed_use"),
+    (BalanceKind::LotAmount, "lot_amount"),
+    (BalanceKind::LotValue, "lot_value"),
+    (BalanceKind::LotRefunded, "lot_refunded"),
+    (BalanceKind::Liability, "liability"),
 ];
 
-/// What was paid for something of which a part may come back, in money, by a credit and by a prepayment: for a fee in
-/// advance, and for a pool of a contract year.
-const PAYMENTS: [[BalanceKind; 3]; 2] = [
-    [BalanceKind::PaidAhead, BalanceKind::CreditAhead, BalanceKind::PrepaidAhead],
-    [BalanceKind::PoolPaid, BalanceKind::PoolCredited, BalanceKind::PoolPrepaid],
+/// What was paid for something of which a part may come back, in money, by a credit, by a prepayment and by a lasting
+/// discount: for a fee in advance, and for a pool of a contract year.
+const PAYMENTS: [[BalanceKind; 4]; 2] = [
+    [BalanceKind::PaidAhead, BalanceKind::CreditAhead, BalanceKind::PrepaidAhead, BalanceKind::DiscountAhead],
+    [BalanceKind::PoolPaid, BalanceKind::PoolCredited, BalanceKind::PoolPrepaid, BalanceKind::PoolDiscounted],
 ];
+
+/// Ends the name of a payment from a balance that each payer has for itself.
+const OF_PAYER: &str = "/payer";
 
 /// How far the pool of a contract year has come.
 const POOL_PROGRESS: [BalanceKind; 7] = {
@@ -205,8 +229,21 @@ impl BalanceKey {
     pub fn is_of_catalogue(&self) -> bool {
         use BalanceKind::{ExchangeRate, PoolBilled, PoolRepriced, Refunded, RefundedUse, Tally, TaxShare};
         POOL_PROGRESS.iter().chain(PAYMENTS.iter().flatten()).any(|kind| *kind == self.kind)
-            || matches!(self.kind, BalanceKind::Allowance | BalanceKind::RefundedBase)
+            || matches!(self.kind, BalanceKind::Allowance | BalanceKind::RefundedBase | BalanceKind::ReversedUse)
+            || self.is_valuation()
             || matches!(self.kind, PoolBilled | PoolRepriced | Refunded | RefundedUse | TaxShare | ExchangeRate | Tally)
+    }
+
+    /// Whether it values a prepayment for the journal. No amount of a bill depends on such a balance.
+    pub fn is_valuation(&self) -> bool {
+        use BalanceKind::{Liability, LotAmount, LotRefunded, LotValue};
+        matches!(self.kind, LotAmount | LotValue | LotRefunded | Liability)
+    }
+
+    /// The prepayment clause that it values, and the currency of the value.
+    pub fn valued(&self) -> Option<(String, Currency)> {
+        let mut parts = Some(&self.of).filter(|_| self.is_valuation())?.split('/');
+        Some((unescaped(parts.next()?), Currency::new(parts.next()?).ok()?))
     }
 
     /// What was paid in advance for a part of the period of a subscription's fee: by a credit or a prepayment, whose
@@ -222,11 +259,16 @@ impl BalanceKey {
 
     /// What was paid for something of which a part may come back, by the place of its kinds.
     fn payment(kinds: usize, of: &str, part: Period, payer: &AccountId, by: Option<&BalanceKey>) -> BalanceKey {
-        let [in_money, by_credit, by_prepayment] = PAYMENTS[kinds];
+        let [in_money, by_credit, by_prepayment, by_discount] = PAYMENTS[kinds];
         let (kind, of) = match by {
             Some(by) => {
-                let kind = if by.kind == BalanceKind::Credit { by_credit } else { by_prepayment };
-                (kind, format!("{}/{}", escaped(of), escaped(&by.of)))
+                let kind = match by.kind {
+                    BalanceKind::Credit => by_credit,
+                    BalanceKind::Discount => by_discount,
+                    _ => by_prepayment,
+                };
+                let whose = if by.payer.is_some() { OF_PAYER } else { "" };
+                (kind, format!("{}/{}{whose}", escaped(of), escaped(&by.of)))
             }
             None => (in_money, of.to_owned()),
         };
@@ -259,10 +301,12 @@ impl BalanceKey {
         let by = match way {
             0 => return Some((self.of.to_string(), None)),
             1 => BalanceKind::Credit,
-            _ => BalanceKind::Prepayment,
+            2 => BalanceKind::Prepayment,
+            _ => BalanceKind::Discount,
         };
         let (paid, of) = self.of.split_once('/')?;
-        Some((unescaped(paid), Some(BalanceKey::new(by, &unescaped(of)))))
+        let (of, payer) = of.strip_suffix(OF_PAYER).map_or((of, None), |of| (of, self.payer.as_ref()));
+        Some((unescaped(paid), Some(BalanceKey::new(by, &unescaped(of)).of_payer(payer))))
     }
 
     /// The cycle whose bills have asked for this money, where later bills may give it back.
@@ -351,11 +395,16 @@ impl BalanceKey {
         BalanceKey { kind: BalanceKind::Forfeited, ..self.clone() }
     }
 
+    /// The balance of this purchase's refunded use that corrections have reversed.
+    pub fn reversed_use(&self) -> BalanceKey {
+        BalanceKey { kind: BalanceKind::ReversedUse, ..self.clone() }
+    }
+
     /// The price and the end of its contract year, where this counts something of a pool that lasts one.
     pub fn pool_year(&self) -> Option<(String, Timestamp)> {
-        use BalanceKind::{PoolBilled, PoolCredited, PoolPaid, PoolPrepaid, PoolRepriced};
+        use BalanceKind::{PoolBilled, PoolCredited, PoolDiscounted, PoolPaid, PoolPrepaid, PoolRepriced};
         let price = match self.kind {
-            PoolPaid | PoolCredited | PoolPrepaid => self.paid()?.0,
+            PoolPaid | PoolCredited | PoolPrepaid | PoolDiscounted => self.paid()?.0,
             PoolBilled | PoolRepriced => self.of.to_string(),
             kind if POOL_PROGRESS.contains(&kind) => self.of.to_string(),
             _ => return None,
@@ -454,6 +503,11 @@ mod tests {
         let ahead = BalanceKey::paid_ahead("a", month, &acme, Some(&bought));
         assert_eq!(ahead.ahead(), Some(("a".to_owned(), Some(bought))));
         check(ahead, "prepaid_ahead/a%2F2024/2024-09-01..2024-10-01/acme");
+        for payer in [None, Some(&acme)] {
+            let coupon = BalanceKey::new(BalanceKind::Discount, "a/payer").of_payer(payer);
+            let ahead = BalanceKey::paid_ahead("a", month, &acme, Some(&coupon));
+            assert_eq!(ahead.ahead(), Some(("a".to_owned(), Some(coupon))));
+        }
         let paid = BalanceKey::paid_ahead("a/b", month, &acme, None);
         let tax = paid.taxed("vat", "VAT 20 / reduced");
         assert_eq!(tax.tax_of(&paid), Some(("vat".to_owned(), "VAT 20 / reduced".to_owned())));

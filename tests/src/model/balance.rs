@@ -35,16 +35,35 @@ pub fn paid_ahead(subscription: &str, (from, until): (i64, i64), payer: &str) ->
 
 /// Of what a balance, `credit/promo` or `prepayment/2024`, paid of it.
 pub fn drawn_ahead(subscription: &str, by: &str, period: (i64, i64), payer: &str) -> String {
-    let (kind, of) = parts(by);
-    let kind = if kind == "credit" { "credit_ahead" } else { "prepaid_ahead" };
+    let ([kind, _], of) = funded_by(by);
     paid_ahead(&format!("{subscription}%2F{of}"), period, payer).replacen("paid_ahead", kind, 1)
+}
+
+/// Of what a balance paid for a pool in some cycles.
+pub fn drawn_for_pool(price: &str, by: &str, (from, until): (Cycle, Cycle), payer: &str) -> String {
+    let ([_, kind], of) = funded_by(by);
+    let payer = by.split_once("/-/").map_or(payer, |(_, owner)| owner);
+    format!("{}/{payer}", of_months(kind, &format!("{price}%2F{of}"), from, until))
+}
+
+/// The kinds of a funder's payments for a fee and for a pool, and its name in them.
+fn funded_by(by: &str) -> ([&'static str; 2], String) {
+    let (kind, of) = parts(by);
+    let kinds = match kind {
+        "credit" => ["credit_ahead", "pool_credited"],
+        "discount" => ["discount_ahead", "pool_discounted"],
+        _ => ["prepaid_ahead", "pool_prepaid"],
+    };
+    (kinds, if by.contains("/-/") { format!("{of}%2Fpayer") } else { of.to_owned() })
 }
 
 /// The subscription whose fee was paid in advance.
 pub fn ahead(name: &str) -> Option<&str> {
     match parts(name) {
         ("paid_ahead", of) => Some(of),
-        ("credit_ahead" | "prepaid_ahead", of) => of.split_once("%2F").map(|(subscription, _)| subscription),
+        ("credit_ahead" | "prepaid_ahead" | "discount_ahead", of) => {
+            of.split_once("%2F").map(|(subscription, _)| subscription)
+        }
         _ => None,
     }
 }
@@ -53,7 +72,7 @@ pub fn ahead(name: &str) -> Option<&str> {
 pub fn payment_of(name: &str) -> Option<&str> {
     match parts(name) {
         ("pool_paid", price) => Some(price),
-        ("pool_credited" | "pool_prepaid", of) => of.split_once("%2F").map(|(price, _)| price),
+        ("pool_credited" | "pool_prepaid" | "pool_discounted", of) => of.split_once("%2F").map(|(price, _)| price),
         _ => None,
     }
 }
@@ -63,9 +82,11 @@ pub fn paid_by(name: &str) -> Option<String> {
     let kind = match parts(name).0 {
         "credit_ahead" | "pool_credited" => "credit",
         "prepaid_ahead" | "pool_prepaid" => "prepayment",
+        "discount_ahead" | "pool_discounted" => "discount",
         _ => return None,
     };
-    parts(name).1.split_once("%2F").map(|(_, of)| self::name(kind, of))
+    let mut names = parts(name).1.split("%2F").skip(1);
+    Some(of_payer(&self::name(kind, names.next()?), names.next().and(name.rsplit('/').next())))
 }
 
 /// The kind and what it is of.

@@ -237,6 +237,7 @@ pub fn fold(
             postings,
             settled,
             to_date,
+            funding: Vec::new(),
             returned,
             taxes: Vec::new(),
             percentages,

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::clauses::{
-    commitment, credit, fees, fixed_discount, limits, percent, prepayment, private_rate, tax, tiered_rate,
+    commitment, credit, fees, fixed_discount, funders, limits, percent, prepayment, private_rate, tax, tiered_rate,
     usage_commitment, volume, waiver,
 };
 use super::draft::{Draft, stages_of};
@@ -52,6 +52,7 @@ pub fn apply(draft: &mut Draft<'_>) {
 
         draft.began = (0..draft.items.len()).map(|item| draft.net(item)).collect();
         for clause in clauses {
+            funders::refill(draft, clause);
             match text(&clause["mechanism"], "") {
                 "private_rate" if clause["tiers"].is_array() => tiered_rate::apply(draft, clause),
                 "private_rate" => private_rate::apply(draft, clause),
@@ -84,4 +85,5 @@ pub fn apply(draft: &mut Draft<'_>) {
             _ => {}
         }
     }
+    funders::refill(draft, &Value::Null);
 }

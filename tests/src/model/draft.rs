@@ -76,7 +76,9 @@ pub struct Draft<'a> {
     pub postings: BTreeMap<String, Exact>,
     /// The items by which clauses charge what a year's usage costs more or less by now, each with what came back.
     pub to_date: Vec<(usize, Vec<usize>)>,
-    /// What prepayments drew for items: the item, the balance and the amount.
+    /// Of those below zero: the weights of money (`None`) and of the funders that have not had their share.
+    pub funding: Vec<(usize, BTreeMap<Option<String>, Exact>)>,
+    /// What prepayments and lasting discounts drew for items: the item, the balance and the amount.
     pub settled: Vec<(usize, String, Exact)>,
     /// What comes back of earlier cycles' charges.
     pub returned: Vec<ReturnedCharge>,
@@ -290,13 +292,18 @@ impl Draft<'_> {
         // What came back to it later was not there yet.
         let left = amount - self.used_before(balance) - self.used_later(balance).max(whole(0));
         // What came back to a balance for a charge is not what was drawn of it.
-        let is_back = |name: &str| paid_by(name).is_some_and(|by| by == balance);
-        let back = self.drawn.iter().filter(|(name, amount)| **amount < whole(0) && is_back(name));
-        let back: Exact = back.map(|(_, amount)| amount).total();
+        let back = -self.restored(balance);
         // Others may have used what does not come back after all.
         let comes_back = self.postings.get(balance).cloned().unwrap_or_else(|| whole(0)).min(whole(0));
         let back = back.max(comes_back);
         left.max(self.drawn.get(balance).cloned().unwrap_or_default() - back)
+    }
+
+    /// The amount that the cycle's earlier bills returned to a balance.
+    pub fn restored(&self, balance: &str) -> Exact {
+        let is_back = |name: &str| paid_by(name).is_some_and(|by| by == balance);
+        let back = self.drawn.iter().filter(|(name, amount)| **amount < whole(0) && is_back(name));
+        -back.map(|(_, amount)| amount).total()
     }
 
     /// Charges what is missing in a balance: more than the whole was drawn, since a correction gives less back to it

@@ -127,9 +127,11 @@ pub fn time_weighted_tiers(price: &Value, stretches: &[(Exact, Exact, Exact)], h
     let slice = |(index, tier): (usize, &Value)| {
         let inside = |level: &Exact| tier["up_to"].as_str().map_or(level.clone(), |end| exact(end).min(level.clone()));
         let below: Exact = stretches.iter().map(|(from, to, time)| (inside(to) - inside(from)) * *time).total();
-        let below = rounded(&(below / &time), SCALE);
-        let units = &below - std::mem::replace(&mut before, below.clone());
-        (index, units.clone(), cost(tier, &units))
+        let below = below / &time;
+        let begin = std::mem::replace(&mut before, below.clone());
+        let units = rounded(&below, SCALE) - rounded(&begin, SCALE);
+        let priced = if tier["block"].is_null() && !units.is_zero() { below - begin } else { units.clone() };
+        (index, units, cost(tier, &priced))
     };
     let mut slices: Vec<Slice> = tiers[..=reached].iter().enumerate().map(slice).collect();
     slices.retain(|(_, units, amount)| !units.is_zero() || !amount.is_zero());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::balance::{of_months, payment_of};
+use super::balance::{drawn_for_pool, of_months, payment_of};
 use super::calendar::{Cycle, months};
 use super::draft::Draft;
 use super::exact::{Exact, Total as _, rounded, whole};
@@ -164,10 +164,9 @@ pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
         let mut paid: BTreeMap<String, Exact> = BTreeMap::new();
         for item in &items {
             for (by, amount) in payments_of(draft, *item) {
-                let balance = match by.as_deref().and_then(|by| by.split_once('/')) {
+                let balance = match by {
                     None => in_money.clone(),
-                    Some(("credit", clause)) => name("pool_credited", &format!("{price}%2F{clause}")),
-                    Some((_, clause)) => name("pool_prepaid", &format!("{price}%2F{clause}")),
+                    Some(by) => drawn_for_pool(&price, &by, (months(draft.cycle), begins + 12), &payer),
                 };
                 *paid.entry(balance).or_insert_with(|| whole(0)) += amount;
             }

@@ -103,7 +103,8 @@ impl Root {
             let (kind, id) = parts(name);
             let versions = self.contracts.iter().rev().filter(|(from, _)| *from <= cycle);
             let mut clauses = versions.flat_map(|(_, contract)| list(contract, "clauses"));
-            if let Some(clause) = clauses.find(|own| own["id"] == id && own["mechanism"] == kind) {
+            let mechanism = if kind == "discount" { "fixed_discount" } else { kind };
+            if let Some(clause) = clauses.find(|own| own["id"] == id && own["mechanism"] == mechanism) {
                 let most = used.entry(format!("later_amount/{name}")).or_default();
                 *most = number(&clause["amount"], "0").max(most.clone());
             }

@@ -103,7 +103,7 @@ pub fn give_back(
         give(&part.balance, &back);
         // A credit or a prepayment gets back what it paid.
         if let Some(by) = paid_by(&part.balance) {
-            let (_, clause) = by.split_once('/').expect("a balance has a kind");
+            let (_, clause) = self::parts(&by);
             ends.push((clause.to_owned(), back.clone()));
             give(&by, &back);
         } else {
@@ -167,7 +167,7 @@ pub fn charge_deficit(
 /// For each balance a payer is charged an amount, which goes into it.
 fn adjust(amounts: BTreeMap<String, (String, Exact)>, postings: &mut BTreeMap<String, Exact>) -> Vec<Line> {
     let line = |(balance, (payer, amount)): (String, (String, Exact))| {
-        let id = balance.split_once('/').expect("a balance has a kind").1.to_owned();
+        let id = parts(&balance).1.to_owned();
         *postings.entry(balance).or_default() -= &amount;
         let (operation, region, attributes) = Default::default();
         let series = Series {

@@ -4,11 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::id::{ClauseId, PriceId, SkuId};
+use super::funders::funder_balance;
+use crate::base::id::{AccountId, ClauseId, PriceId, SkuId};
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::{Period, Timestamp};
 use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::body::bill::Source;
+use crate::billing::body::bill::{FIRST_MACHINE, Source};
 use crate::billing::draft::{Draft, PercentageOfItem, Terms};
 use crate::billing::input::FoldInput;
 use crate::billing::rating::attribute::prorata;
@@ -36,7 +37,7 @@ struct ChargedPeriod {
     quantity: i128,
 }
 
-/// Amounts by the credit or the prepayment that paid them; `None`: in money.
+/// Amounts by the funder that paid them; `None`: in money.
 type Payments = BTreeMap<Option<BalanceKey>, Money>;
 
 /// Notes what was paid on a cycle's bills of which a part may come back.
@@ -101,14 +102,9 @@ impl<'a> PaymentNotes<'a> {
             }
         }
         for line in &draft.lines {
-            let kind = match line.stage {
-                Stage::CreditsBefore | Stage::CreditsAfter => BalanceKind::Credit,
-                Stage::Prepayment => BalanceKind::Prepayment,
-                _ => continue,
-            };
-            let charge = line.item.and_then(|item| of(item as usize));
-            if let (Some(charge), Source::Clause { clause, drawn: true, .. }) = (charge, &line.source) {
-                let balance = BalanceKey::new(kind, clause.as_str());
+            let Source::Clause { clause, drawn: true, .. } = &line.source else { continue };
+            let Some(charge) = line.item.and_then(|item| of(item as usize)) else { continue };
+            if let Some(balance) = self.funder(clause, line.stage, draft.payer) {
                 let own = paid.entry(charge).or_default().entry(Some(balance)).or_default();
                 *own = own.checked_sub(line.amount)?;
             }
@@ -126,6 +122,16 @@ impl<'a> PaymentNotes<'a> {
             }
         }
         Some(paid)
+    }
+
+    /// The funder that a line of a clause draws on. Machine version 1 did not count lasting discounts.
+    fn funder(&self, id: &ClauseId, stage: Stage, payer: &AccountId) -> Option<BalanceKey> {
+        match stage {
+            Stage::CreditsBefore | Stage::CreditsAfter => Some(BalanceKey::new(BalanceKind::Credit, id.as_str())),
+            Stage::Prepayment => Some(BalanceKey::new(BalanceKind::Prepayment, id.as_str())),
+            _ if self.input.machine == FIRST_MACHINE => None,
+            _ => funder_balance(self.terms?.contract.clauses.iter().find(|clause| clause.id == *id)?, payer),
+        }
     }
 
     /// Notes what was paid for an item's fees, for each part that goes on after the cycle. `None` on overflow.

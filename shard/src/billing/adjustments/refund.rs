@@ -18,6 +18,7 @@ use self::amounts::append_unallocated;
 use self::charges::{can_return, reversed_charges, reversed_gross};
 pub(in crate::billing) use self::moves::add_moves;
 use self::open_amounts::{is_proration_credit, transferred_credits};
+use super::liability::post_liabilities;
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::Rounding;
 use crate::billing::body::bill::{BalanceChange, BillBody, FIRST_MACHINE, RefundedBill};
@@ -69,6 +70,7 @@ pub fn refund_under(
         None => allocation.take(amount, amount == left)?,
     };
     note.balances = allocation.postings(&taken, chosen.as_ref(), posted)?;
+    post_liabilities(std::slice::from_mut(&mut note), posted, &[])?;
     taken.append_as_credits(&mut note, asked.number)?;
     if note.lines.is_empty() {
         append_unallocated(&mut note, asked.number, -amount);

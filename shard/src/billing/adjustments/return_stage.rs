@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::funders::refill_stage;
 use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
 use super::refund::{ALREADY_REFUNDED, PostedBalances};
 use super::refunded_taxes::RefundedTaxes;
@@ -13,7 +14,7 @@ use crate::base::money::{Money, checked_sum};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::input::FoldInput;
 use crate::billing::rating::usage_stage::{ChargePart, Draw, PricedSeries};
-use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::balance::BalanceKey;
 use crate::pricing::order::Stage;
 
 /// The text of a line by which what comes back goes to the credit or the prepayment that had paid it.
@@ -129,7 +130,7 @@ impl<'a> ReturnStage<'_, 'a> {
         }
     }
 
-    /// What a credit or a prepayment paid can be used again.
+    /// The amount that a funder paid can be used again.
     fn put_back(
         &mut self,
         item: Option<usize>,
@@ -137,7 +138,7 @@ impl<'a> ReturnStage<'_, 'a> {
         by: &BalanceKey,
         back: Money,
     ) -> Option<()> {
-        let stage = if by.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
+        let stage = refill_stage(by);
         if let Ok(clause) = ClauseId::new(&by.of) {
             self.settle(item, ReturnsTo { stage, clause, text: GOES_BACK }, -back, back)?;
         }

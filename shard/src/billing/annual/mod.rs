@@ -5,3 +5,4 @@ mod year_cost;
 pub mod year_ladders;
 pub mod year_terms;
 pub mod year_to_date;
+mod year_to_date_funding;

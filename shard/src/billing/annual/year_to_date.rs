@@ -2,6 +2,7 @@
 //! That difference is a part of what usage costs, so later percentages, ladders and commitments count it like usage.
 
 use crate::base::money::{Money, Rate};
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::clauses::derived::{DerivedLine, derived, overflow};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
@@ -27,6 +28,10 @@ impl<'a> Terms<'a> {
         }
         let own = group.first().filter(|_| per == Per::Payer).map(|index| drafts[*index].payer);
         let payer = own.unwrap_or_else(|| self.payer_of(None));
+        let funding = match amount < Money::ZERO && self.input.machine > FIRST_MACHINE {
+            true => Some(self.funding_of_returns(clause, group, drafts).ok_or_else(|| overflow(clause))?),
+            false => None,
+        };
         let index = Draft::index_of(payer, drafts);
         let draft = &mut drafts[index];
         let line = derived(clause, DerivedLine { amount, text: Some(YEAR_TO_DATE.into()), ..DerivedLine::default() });
@@ -36,6 +41,7 @@ impl<'a> Terms<'a> {
         let mut causes = self.usage_items(clause, draft);
         causes.retain(|item| !self.is_of_now(draft, *item));
         draft.year_to_date.insert(item, if causes.is_empty() { vec![item] } else { causes });
+        draft.year_to_date_funding.extend(funding.map(|weights| (item, weights)));
         Ok(())
     }
 

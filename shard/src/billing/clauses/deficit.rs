@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::stage_amount::USED_SINCE;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::Money;
+use crate::billing::adjustments::funders::refill_stage;
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::Draft;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::document::RoundingAt;
-use crate::pricing::order::Stage;
 
 /// Charges what other bills drew of a return that this correction makes smaller, to the payer who got the return. A
-/// clause that is in force does that at its own stage; this serves those that have ended or not begun.
+/// credit or a prepayment that is in force does that at its own stage; this serves all other funders.
 pub(in crate::billing) fn charge_deficit<'a>(
     input: &FoldInput<'a>,
     drafts: &mut Vec<Draft<'a>>,
@@ -36,7 +36,8 @@ pub(in crate::billing) fn charge_deficit<'a>(
     };
     let rounding = input.catalogue.rounding;
     let step = if rounding.at == RoundingAt::Line { rounding.step() } else { 1 };
-    for (balance, payers) in payers.into_iter().filter(|(key, _)| earlier(key) < 0 && !is_in_force(input, key)) {
+    let is_unchecked = |key: &BalanceKey| key.kind == BalanceKind::Discount || !is_in_force(input, key);
+    for (balance, payers) in payers.into_iter().filter(|(key, _)| earlier(key) < 0 && is_unchecked(key)) {
         let (Some(Money(amount)), Some(payer)) = (input.drawn_later.get(&balance.later_amount()), payers.first())
         else {
             continue;
@@ -68,7 +69,7 @@ fn refill<'a>(
     drafts: &mut Vec<Draft<'a>>,
 ) -> Result<(), FoldError> {
     let Ok(clause) = ClauseId::new(&balance.of) else { return Ok(()) };
-    let stage = if balance.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
+    let stage = refill_stage(balance);
     let source =
         Source::Clause { clause: clause.clone(), text: USED_SINCE.into(), base: amount, tier: None, drawn: false };
     let line = Line { id: 0, stage, item: None, source, quantity: None, rate: None, amount, pool: None, slice: None };

@@ -3,6 +3,7 @@
 pub(super) mod charge_names;
 pub mod deficit;
 pub mod derived;
+mod refunded_prepayment;
 pub mod stage;
 pub mod stage_amount;
 pub mod stage_charge;

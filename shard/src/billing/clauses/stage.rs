@@ -71,6 +71,7 @@ impl<'a> Terms<'a> {
         names: &mut ChargeNames,
     ) -> Result<(), FoldError> {
         for clause in self.contract.clauses_of(stage, self.cycle) {
+            self.refill_funders(Some(clause), drafts)?;
             match &clause.mechanism {
                 Mechanism::PrivateRate(rate) => {
                     for draft in drafts.iter_mut() {

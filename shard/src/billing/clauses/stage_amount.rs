@@ -7,7 +7,7 @@ use super::derived::{DerivedLine, derived, overflow, tier_of};
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, checked_sum};
-use crate::billing::draft::{Draft, ItemIndex, Terms};
+use crate::billing::draft::{Draft, ItemIndex, Terms, change_of};
 use crate::billing::input::FoldError;
 use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -116,7 +116,7 @@ impl<'a> Terms<'a> {
             let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let total = checked_sum(nets).ok_or_else(overflow)?;
             let whole = self.topped_up(&balance, fixed.amount);
-            let left = if fixed.lasting { self.left_of(&balance, whole, drafts) } else { Some(fixed.amount) };
+            let left = if fixed.lasting { self.left_of_discount(&balance, whole, drafts) } else { Some(fixed.amount) };
             let left = left.ok_or_else(overflow)?;
             let off = if fixed.lasting { self.round_down(left) } else { self.round_off(left).ok_or_else(overflow)? };
             let off = off.min(total);
@@ -129,6 +129,13 @@ impl<'a> Terms<'a> {
             }
         }
         Ok(())
+    }
+
+    /// The amount that a lasting discount can take off. A part that returns in this cycle is available at once, so that
+    /// the discount moves to the new fee at a plan switch. `None` on overflow.
+    fn left_of_discount(&self, balance: &BalanceKey, whole: Money, drafts: &[Draft<'_>]) -> Option<Money> {
+        let left = whole.checked_sub(self.used_of(balance))?.checked_sub(self.used_later(balance).max(Money::ZERO))?;
+        left.max(self.drawn.get(balance).copied().unwrap_or_default()).checked_sub(change_of(balance, drafts)?)
     }
 
     /// A balance's amount, with what later cycles drew of a top-up: that takes nothing from what this cycle had left.
@@ -210,8 +217,7 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         let Some(earlier) = self.drawn.get(balance) else { return Ok(()) };
-        let own = drafts.iter().filter_map(|draft| Some(draft.balances.get(balance)?.change));
-        let own = checked_sum(own).ok_or_else(overflow)?;
+        let own = change_of(balance, drafts).ok_or_else(overflow)?;
         let others = self.used_of(balance).checked_add(self.used_later(balance));
         let used = others.and_then(|others| others.checked_add(own)).ok_or_else(overflow)?;
         let missing = used.checked_sub(self.round_down(whole)).ok_or_else(overflow)?;
@@ -254,11 +260,10 @@ impl<'a> Terms<'a> {
         let (settled, drawn) =
             prepayment.settle(total, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow)?;
         let drawn = drawn.min(settled);
-        let forfeited = self.forfeited(&purchase, &balance, drawn).ok_or_else(overflow)?;
-        if !forfeited.is_zero() {
-            let key = purchase.forfeited();
+        let postings = self.refunded_use_postings(&purchase, &balance, drawn).ok_or_else(overflow)?;
+        for (key, amount) in postings.into_iter().filter(|(_, amount)| !amount.is_zero()) {
             let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
-            drafts[index].draw(&key, self.used_of(&key), forfeited).ok_or_else(overflow)?;
+            drafts[index].draw(&key, self.used_of(&key), amount).ok_or_else(overflow)?;
         }
         if settled.is_zero() {
             return self.charge_missing(clause, (&balance, bought), buyer, drafts);
@@ -280,30 +285,6 @@ impl<'a> Terms<'a> {
             draft.draw(&balance, before, Money(paid)).ok_or_else(overflow)?;
         }
         self.charge_missing(clause, (&balance, bought), buyer, drafts)
-    }
-
-    /// What of a purchase pays for nothing any more: what refunds paid back of it unused, and what they paid back of
-    /// usage that no other cycle has now. `whole` is what the cycle may draw of. `None` on overflow.
-    fn refunded_of_purchase(&self, purchase: &BalanceKey, balance: &BalanceKey, whole: Money) -> Option<Money> {
-        let used = self.used_of(balance).checked_add(self.used_later(balance))?.max(Money::ZERO);
-        let came_back = self.posted_to(&purchase.refunded_use())?.checked_sub(used)?;
-        let lost = came_back.max(self.posted_to(&purchase.forfeited())?);
-        let refunded = self.posted_to(&purchase.refunded())?.checked_add(lost)?;
-
-        // The refund of a later top-up comes off that top-up first, which this cycle could not draw of anyway.
-        let later = self.used_later(&purchase.refunded()).checked_add(self.used_later(&purchase.refunded_use()))?;
-        let beyond = self.posted_to(purchase)?.checked_sub(whole)?.max(Money::ZERO);
-        refunded.checked_sub(later.min(beyond).min(refunded))
-    }
-
-    /// What the cycle's bills forfeit of a purchase, where they have `drawn` of it. New draws would otherwise pass for
-    /// the refunded usage that was taken back. `None` on overflow.
-    fn forfeited(&self, purchase: &BalanceKey, balance: &BalanceKey, drawn: Money) -> Option<Money> {
-        let key = purchase.forfeited();
-        let came_back =
-            self.posted_to(&purchase.refunded_use())?.checked_sub(self.posted_to(balance)?.max(Money::ZERO))?;
-        let new = if drawn.is_zero() { Money::ZERO } else { came_back.checked_sub(self.posted_to(&key)?)? };
-        self.drawn.get(&key).copied().unwrap_or_default().checked_add(new.max(Money::ZERO))
     }
 
     /// The discount that comes with a commitment, as long as something is committed.

@@ -15,6 +15,12 @@ use crate::pricing::rounding::RoundingRule;
 /// A tax is rounded in the catalogue's currency if the smallest payable amount is worth more than this in it.
 const STEP_WORTH_MAX: Money = Money(power_of_ten(18));
 
+/// A base with more than 10 decimals is taken to be a rounded fraction, such as a third of a fee.
+const EXACT_BASE_STEP: i128 = 100;
+
+/// The tax on such a base is first rounded to these decimals, so that the error of the base cannot decide a tie.
+const TAX_DECIMALS: i32 = 9;
+
 /// One rate of a clause, and all the tax that its bases have in them.
 type RateKey = (ClauseId, Arc<str>, Rate, Option<Rate>);
 
@@ -23,8 +29,8 @@ pub(in crate::billing) struct TaxLines {
     rule: RoundingRule,
     /// The rule and the exchange rate of the bill's currency, if that is another.
     converted: Option<(RoundingRule, Rate)>,
-    /// Machine version 1 left out a tax of zero.
-    keeps_zero: bool,
+    /// Machine version 1 left out a tax of zero, and took every base as exact.
+    is_current: bool,
     /// The base of each rate so far, if a rate is rounded once. A line then has what its base adds to the rate's tax.
     bases: Option<Vec<(RateKey, Money)>>,
 }
@@ -37,7 +43,7 @@ impl TaxLines {
         let converted = converted
             .filter(|(rule, rate)| unconverted(Money(rule.step()), *rate).is_some_and(|own| own <= STEP_WORTH_MAX));
         let bases = (input.catalogue.tax_rounding == TaxRounding::PerRate).then(Vec::new);
-        TaxLines { rule, converted, keeps_zero: is_current, bases }
+        TaxLines { rule, converted, is_current, bases }
     }
 
     /// Gives a line its tax, of its base at its rate, and hands it to `take`. If the base has taxes of `included` in
@@ -56,7 +62,7 @@ impl TaxLines {
         };
 
         tax.amount = share(rate)?;
-        if tax.amount.is_zero() && (!self.keeps_zero || gross.is_zero()) {
+        if tax.amount.is_zero() && (!self.is_current || gross.is_zero()) {
             return Some(());
         }
         if let Some(included) = included {
@@ -74,11 +80,20 @@ impl TaxLines {
     /// The tax in the catalogue's currency. Converted, it is a whole number of the bill's minor units.
     #[inline]
     fn tax_of(&self, base: Money, share: Rate, included: Rate) -> Option<Money> {
+        let is_exact = !self.is_current || base.0 % EXACT_BASE_STEP == 0;
+        let tax = |rule: RoundingRule, base: Money| match is_exact {
+            true => rule.share_within(base, share, included),
+            false => {
+                let precise =
+                    RoundingRule { mode: Rounding::HalfUp, decimals: TAX_DECIMALS.max(rule.decimals), ..rule };
+                rule.round(precise.share_within(base, share, included)?)
+            }
+        };
         let converted = self.converted.and_then(|(rule, rate)| {
             let base = base.share(rate).filter(|base| base.0.abs() <= PAYABLE_MAX.0)?;
-            unconverted(rule.share_within(base, share, included)?, rate)
+            unconverted(tax(rule, base)?, rate)
         });
-        converted.or_else(|| self.rule.share_within(base, share, included))
+        converted.or_else(|| tax(self.rule, base))
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::Timestamp;
+use crate::billing::adjustments::liability::with_liabilities;
 use crate::billing::bill_builder::{item_of, round};
 use crate::billing::body::bill::{BalanceChange, BillBody, Item, Line, Source};
 use crate::billing::clauses::stage_tax::{TaxBases, add_tax_bases};
@@ -33,7 +34,7 @@ pub fn purchases(input: &FoldInput<'_>, bodies: Vec<BillBody>, until: Timestamp)
             bought.push(only(input, &body, &lines, taxes).ok_or_else(overflow)?);
         }
     }
-    Ok(bought)
+    with_liabilities(input, bought)
 }
 
 /// Whether a line is a fee that is billed at once and begins by then, or a prepayment.

@@ -11,6 +11,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
+use crate::billing::adjustments::liability::with_liabilities;
 use crate::billing::adjustments::refund::{add_moves, set_off};
 use crate::billing::body::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
@@ -201,7 +202,7 @@ pub(crate) fn further_with_hashes(
     (earlier, hash_of): (&[BillBody], HashOf<'_>),
 ) -> Result<Vec<BillBody>, FoldError> {
     if earlier.is_empty() && bodies.is_sorted_by(|one, next| one.payer < next.payer) {
-        return Ok(bodies);
+        return with_liabilities(input, bodies);
     }
     let (mut bills, mut refunds) = (BillsByPayer::new(), BillsByPayer::new());
     for own in earlier {
@@ -235,7 +236,7 @@ pub(crate) fn further_with_hashes(
         }
         Ok(further)
     };
-    now.into_iter().map(add).collect()
+    with_liabilities(input, now.into_iter().map(add).collect::<Result<_, _>>()?)
 }
 
 /// Whether a body is issued: a difference that changes nothing is not. A balance for later bills is never lost,

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use ethnum::I256;
 
 use super::usage_stage::{Members, UsageStage};
-use crate::base::money::{Quantity, SCALE};
+use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten};
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::pricing::catalogue::Price;
 use crate::pricing::document::Aggregation;
 use crate::pricing::document_price::TierBound;
-use crate::pricing::rate::Slice;
+use crate::pricing::rate::{Slice, Tier};
 use crate::usage::observation::Addition;
 
 impl UsageStage<'_> {
@@ -49,7 +50,13 @@ impl UsageStage<'_> {
             quantities.push(Quantity(below - before));
             before = below;
         }
-        price.ladder.charge_slices(&quantities)
+        let mut slices = price.ladder.charge_slices(&quantities)?;
+        if self.context.machine > FIRST_MACHINE {
+            for (slice, own) in slices.iter_mut().zip(within).filter(|(slice, _)| !slice.quantity.is_zero()) {
+                slice.amount = exact_cost(&price.ladder.tiers[slice.tier], own, length).unwrap_or(slice.amount);
+            }
+        }
+        Some(slices)
     }
 
     /// The units that were added to a pool, each with the nanoseconds that it is there for, in order of time.
@@ -79,6 +86,15 @@ impl UsageStage<'_> {
         });
         levels.collect()
     }
+}
+
+/// The cost of `integral / length` units. Rounding the units first would turn a third of 9.975 into less than 3.325.
+/// `None` if the tier charges whole blocks, or on overflow.
+fn exact_cost(tier: &Tier, integral: I256, length: I256) -> Option<Money> {
+    let product = integral.checked_mul(I256::from(tier.rate.0)).filter(|_| tier.block.is_none())?;
+    let by_units = divide(product, length.checked_mul(I256::from(Rate::ONE.0))?, Rounding::HalfUp);
+    let cost = Money(i128::try_from(by_units).ok()?).checked_add(tier.flat)?;
+    Some(tier.cap.map_or(cost, |cap| cost.min(cap)))
 }
 
 /// By tier: what lay in it, times how long, and the highest level. A tier holds what each level has between its bounds.

@@ -136,6 +136,8 @@ pub struct ChargeContext<'a> {
     pub cycle: CycleId,
     pub calendar: &'a Calendar,
     pub plans: &'a PlanTerms,
+    /// The machine version whose rules apply.
+    pub machine: u32,
     /// As they were before the cycle.
     pub balances: &'a BTreeMap<BalanceKey, Money>,
     /// Of a cycle that goes on: then no minimum is due yet (decision 16).

@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::model::balance::{name, of_payer};
 use crate::model::draft::Draft;
 use crate::model::exact::whole;
+use crate::model::refunds::of;
 use crate::model::series::{number, text};
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
@@ -12,12 +13,19 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let balance = of_payer(&name("discount", text(&clause["id"], "")), payer.as_deref());
         let lasting = clause["lasting"] == true;
         let amount = number(&clause["amount"], "0");
-        let left = if lasting { draft.left(&balance, draft.topped_up(&balance, clause)) } else { amount }.max(whole(0));
-        let left = if lasting { draft.usable(left) } else { left };
+        // A part that returns in this cycle can be used at once.
+        let left =
+            draft.topped_up(&balance, clause) - draft.used_before(&balance) - draft.used_later(&balance).max(whole(0));
+        let left = left.max(of(draft.drawn, &balance)) - of(&draft.postings, &balance);
+        let left = if lasting { draft.usable(left) } else { amount };
         let items = draft.chosen(clause, payer.as_deref());
+        let before: Vec<_> = items.iter().map(|item| draft.net(*item)).collect();
         let off = draft.take_off(clause, &items, left);
         if lasting {
             draft.post(&balance, off);
+            for (item, before) in items.into_iter().zip(before) {
+                draft.settled.push((item, balance.clone(), before - draft.net(item)));
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ pub mod commitment;
 pub mod credit;
 pub mod fees;
 pub mod fixed_discount;
+pub mod funders;
 pub mod limits;
 pub mod percent;
 pub mod prepayment;

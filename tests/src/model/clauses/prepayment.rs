@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::model::balance::name;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, ten_to, whole};
+use crate::model::refunds::of;
 use crate::model::rounding::{SCALE, decimals, is_by_line};
 use crate::model::series::{number, text};
 
@@ -37,7 +38,11 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
     let forfeited = name("forfeited", text(&clause["id"], ""));
-    let came_back = (&used - draft.used_elsewhere(&balance_name).max(whole(0))).max(draft.posted_to(&forfeited));
+    let (reversed, forfeited_so_far) = (name("reversed_use", text(&clause["id"], "")), draft.posted_to(&forfeited));
+    let gone = |still_used: Exact| (&used - still_used.max(whole(0))).max(forfeited_so_far.clone());
+    // Refunded usage that this cycle has lost by a correction may come again.
+    let (own, may_return) = (of(draft.drawn, &balance_name), of(draft.drawn, &reversed));
+    let came_back = (gone(draft.used_elsewhere(&balance_name) + own.clone().max(whole(0))) - &may_return).max(whole(0));
     // Refunds of later top-ups count only where all that was bought would not suffice otherwise.
     let (amount, lost) = (draft.topped_up(&balance_name, clause), unused + came_back);
     let [purchase, of_unused, of_used] =
@@ -66,9 +71,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
 
     // A bill that draws again notes how much of the refunded usage is gone by then.
     draft.post(&forfeited, draft.drawn.get(&forfeited).cloned().unwrap_or_default());
+    let (more, gone_before) = (&drawn - own - draft.restored(&balance_name), gone(draft.posted_to(&balance_name)));
+    let returns = more.clone().max(whole(0)).min(may_return.clone()).min(gone_before.clone());
+    let leaves = gone(draft.posted_to(&balance_name) + more.min(whole(0))) - &gone_before;
+    draft.post(&reversed, may_return + leaves - &returns);
     if drawn > whole(0) {
-        let still_used = draft.posted_to(&balance_name).max(whole(0));
-        draft.post(&forfeited, (used - still_used - draft.posted_to(&forfeited)).max(whole(0)));
+        draft.post(&forfeited, gone_before - returns - forfeited_so_far);
     }
     draft.post(&balance_name, drawn);
     draft.charge_missing(clause, &balance_name, &bought);

@@ -65,13 +65,16 @@ impl Taxes {
         share: &Exact,
         base: Exact,
     ) -> Exact {
+        // The last digits of a fraction must not decide a tie.
+        let precise = |base: &Exact, tax: Exact| if rounded(base, 10) == *base { tax } else { rounded(&tax, 9) };
         let tax = |base: &Exact| match &exchange {
             Some(own) => {
                 let mode = text(&catalogue["rounding"]["mode"], "half_up");
-                let converted = rounded_by(&(rounded(&(base * &own.rate), SCALE) * share), own.decimals, mode);
+                let converted =
+                    rounded_by(&precise(base, rounded(&(base * &own.rate), SCALE) * share), own.decimals, mode);
                 rounded(&(converted / &own.rate), SCALE)
             }
-            None => payable_of(catalogue, &(base * share)),
+            None => payable_of(catalogue, &precise(base, base * share)),
         };
         if catalogue["rounding"]["tax"] != "per_rate" {
             return tax(&base);

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::funders;
 use crate::model::balance::{of_payer, of_year};
 use crate::model::calendar::{Cycle, months};
 use crate::model::draft::{Draft, Item, in_scope};
@@ -17,11 +18,13 @@ pub fn starts(draft: &Draft<'_>, clause: &Value) -> Cycle {
 
 /// Charges what other bills of the year cost more or less by now: the payer's own, or the root's.
 pub fn to_date(draft: &mut Draft<'_>, clause: &Value, payer: Option<&str>, amount: Exact) {
+    let weights = (amount < whole(0)).then(|| funders::weights(draft, text(&clause["id"], ""), payer));
     let payer = payer.map_or_else(|| (draft.member)(text(&draft.contract["customer"], "")).payer, str::to_owned);
     let id = text(&clause["id"], "");
     let amount = draft.charge_as(clause, &payer, id, amount);
     let is_own = |item: &Item| !item.is_usage && item.sku == id && item.series.account == payer;
     let Some(item) = draft.items.iter().position(is_own).filter(|_| amount != whole(0)) else { return };
+    draft.funding.extend(weights.map(|weights| (item, weights)));
     let mut causes = draft.chosen(clause, Some(&payer));
     causes.retain(|item| draft.items[*item].is_returned);
     draft.to_date.push((item, if causes.is_empty() { vec![item] } else { causes }));

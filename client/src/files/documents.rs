@@ -422,12 +422,20 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
         }
     }
 
+    let contracts = documents.iter().filter(|placed| matches!(placed.document, Document::Contract(_)));
+    let with_contract: BTreeSet<&str> = contracts.map(|placed| placed.document.name()).collect();
+
     // The second pass checks documents against each other, so a reference may point to a later file.
     for placed in documents {
         if let Document::Hierarchy(document) = &placed.document {
             let catalogue = catalogues.get(&document.catalogue);
             let problem = catalogue.and_then(|catalogue| document.check_currency(catalogue.currency));
             findings.extend(problem.iter().map(|problem| placed.finding(problem)));
+            if catalogue.is_some_and(|own| own.e_invoice_issuer.is_some())
+                && !with_contract.contains(document.root.as_str())
+            {
+                findings.extend(missing_buyer(&document.root).iter().map(|problem| placed.finding(problem)));
+            }
         }
         if let Document::Contract(document) = &placed.document {
             let hierarchy = hierarchies.get(&document.root);
@@ -437,6 +445,17 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// This is only a warning, because the cluster may have the customer's contract.
+fn missing_buyer(customer: &AccountId) -> Vec<Problem> {
+    let mut problems = Problems::default();
+    problems.warning(
+        &DocumentPath::top().key("customer"),
+        format!("for e-invoices, customer '{customer}' needs a contract, but these files have none"),
+        "add a contract with a tax clause and with `name`, `address` and `country` in `bill_to`",
+    );
+    problems.into_vec()
 }
 
 #[cfg(test)]

@@ -57,7 +57,10 @@ impl ContractDocument {
     /// Everything that is wrong or doubtful in this document: by itself, and where they are at hand, beside the
     /// catalogue and the hierarchy that it is for.
     pub fn check(&self, catalogue: Option<&Catalogue>, hierarchy: Option<&Hierarchy>) -> Vec<Problem> {
-        compile(self, catalogue, hierarchy, &Work::checking(CHECK_STEPS_MAX)).1
+        let (contract, mut problems) = compile(self, catalogue, hierarchy, &Work::checking(CHECK_STEPS_MAX));
+        // This is no part of `compile`, so that a missing address never blocks a cancellation or a close.
+        problems.extend(contract.iter().flat_map(|own| super::e_invoice::check((self, own), catalogue, hierarchy)));
+        problems
     }
 }
 

@@ -17,6 +17,7 @@ pub mod document_clause;
 pub mod document_commitment;
 pub mod document_scope;
 pub mod document_tax;
+mod e_invoice;
 pub mod fee;
 pub mod hints;
 mod known_names;

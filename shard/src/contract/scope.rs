@@ -138,6 +138,11 @@ impl Scope {
         one_of(&self.payer, payer) && one_of(&self.group, group) && one_of(&self.account, account)
     }
 
+    /// Whether the scope can match charges of a payer.
+    pub(super) fn matches_payer(&self, payer: &str) -> bool {
+        one_of(&self.payer, payer)
+    }
+
     /// True where it names a service.
     pub fn names_service(&self) -> bool {
         !self.service.is_empty()

@@ -3,6 +3,7 @@ kind: Catalogue
 name: cloud
 currency: USD
 effective: FIRST_MONTH
+rounding: { tax: per_rate }
 issuer:
   name: Example Cloud Ltd
   address: [12 Harbour Road, Dublin 2]

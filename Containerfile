@@ -6,9 +6,13 @@ RUN cargo install --locked --path node --features kafka --root /out
 
 FROM debian:bookworm-slim
 # Webhooks, payment providers and JWK sets are reached by https. The Kafka client uses OpenSSL.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libssl3 && rm -rf /var/lib/apt/lists/*
+# PDF invoices use the fonts for scripts other than Latin, Greek and Cyrillic.
+RUN apt-get update \
+  && apt-get install -y --no-install-recommends ca-certificates libssl3 fonts-noto-core fonts-wqy-microhei \
+  && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 10001 reckoner && install -d -o reckoner -g reckoner /data
 COPY --from=build /out/bin/reckoner /usr/local/bin/reckoner
+COPY client/assets/OFL.txt /usr/share/doc/reckoner/LICENSE-NotoSans
 USER reckoner
 WORKDIR /data
 VOLUME /data

@@ -3,6 +3,10 @@
 //!
 //! `RECKONER_BILLS=10000` runs more; `RECKONER_FOCUS=DIR` keeps their datasets for a validator.
 
+mod e_invoices;
+mod mandatory_fields;
+mod pdf_pages;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +16,7 @@ use reckoner_client::export::run::{Piece, Totals, render};
 use reckoner_client::export::table::{Cell, Row, csv_header};
 use reckoner_client::invoice::html;
 use reckoner_client::invoice::issued::{Invoice, Seller, kind_of};
+use reckoner_client::invoice::itemized::model::ItemizedInvoice;
 use reckoner_client::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::{BillBody, LineKind, drawn};
@@ -37,6 +42,7 @@ fn every_paper_comes_to_the_payable() {
         let refunds = refunded.map(|own| Box::new(invoice_of(number, own, &seller)));
         let invoice = Invoice { refunds, ..invoice_of(number, body, &seller) };
         check_first_page(&invoice);
+        check_invoice_lines(&invoice);
         let chunk = render(std::slice::from_ref(&invoice), &datasets).unwrap();
         totals.add(&chunk.totals);
         for (dataset, piece) in chunk.pieces {
@@ -168,6 +174,26 @@ fn check_first_page(invoice: &Invoice) {
     let rounding = sums.iter().find(|own| own.kind == SumKind::Rounding).map_or(0, |own| own.amount.0.abs());
     assert!(rounding <= own_rounding + sums.len() as i128 * unit / 2, "{}: {sums:?}", invoice.number);
     assert_eq!(html::page(invoice).unwrap().matches("<td class=\"quiet\">").count(), body.lines.len());
+}
+
+/// The lines of the PDF and the e-invoices are rounded, and agree with the summary that the journal posts.
+fn check_invoice_lines(invoice: &Invoice) {
+    let (itemized, sums) = (ItemizedInvoice::of(invoice).unwrap(), summary(invoice).unwrap());
+    let unit = 10_i128.pow(12 - invoice.body.currency.minor_unit());
+    let sign = if invoice.body.payable < Money::ZERO { -1 } else { 1 };
+    let net = sums.iter().filter(|sum| !sum.is_tax() && sum.kind != SumKind::Rounding).map(|sum| sum.amount.0);
+    let lines: i128 = itemized.lines.iter().map(|line| line.amount.0).sum();
+    assert_eq!(lines - itemized.settled.0, sign * net.sum::<i128>(), "{itemized:#?} {sums:#?}");
+
+    for line in &itemized.lines {
+        let cost = line.units.map_or(line.amount, |(quantity, price)| Money::of(quantity, price).unwrap());
+        assert!(line.amount.0 % unit == 0 && (cost.0 - line.amount.0).abs() < unit, "{line:?}");
+    }
+    for sum in sums.iter().filter(|sum| sum.is_tax()) {
+        let tax = itemized.taxes.iter().find(|tax| sum.kind == SumKind::Tax(tax.name.clone(), tax.rate)).unwrap();
+        assert_eq!(tax.amount.0, sign * sum.amount.0);
+        assert!((tax.base.0 - sign * sum.base.0).abs() <= 2 * unit, "{itemized:#?} {sums:#?}");
+    }
 }
 
 fn check_piece(invoice: &Invoice, dataset: Dataset, piece: &Piece) {

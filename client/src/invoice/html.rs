@@ -4,12 +4,11 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::{Line, Source};
-use reckoner_shard::pricing::document::TaxRounding;
 use reckoner_shard::pricing::order::Stage;
 
-use super::issued::{Invoice, days};
+use super::issued::Invoice;
+use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::summary::{Sum, SumKind, summary};
 use crate::error::Error;
 
@@ -18,18 +17,12 @@ const STYLE: &str = include_str!("print.css");
 /// Wherever the file is opened, it runs and fetches nothing.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 
-/// Digits of the hash at the foot of each page: enough to tell bills apart.
-const HASH_DIGITS: usize = 16;
-
 /// The whole file.
 pub fn page(invoice: &Invoice) -> Result<String, Error> {
     let (issuer, bill_to) = (&invoice.seller.issuer, invoice.bill_to().cloned().unwrap_or_default());
-    let title = invoice.word(if invoice.body.payable < Money::ZERO { "Credit note" } else { "Invoice" });
+    let title = labels::title(invoice);
     let language = bill_to.language.as_deref().filter(|own| issuer.words.contains_key(*own)).unwrap_or("en");
-    let foot = css_text(&format!("{} · {:.HASH_DIGITS$}", invoice.number, invoice.hash));
-    let ids = [&issuer.country, &issuer.tax_id, &issuer.register];
-    let from = party(invoice, "From", &issuer.name, &issuer.address, ids);
-    let to = party(invoice, "To", invoice.payer_name(), &bill_to.address, [&bill_to.country, &bill_to.tax_id, &None]);
+    let foot = css_text(&labels::footer(invoice));
 
     let page = html! {
         (DOCTYPE)
@@ -39,7 +32,7 @@ pub fn page(invoice: &Invoice) -> Result<String, Error> {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="content-security-policy" content=(POLICY);
                 link rel="icon" href="data:,";
-                title { (title) " " (invoice.number) }
+                title { (title) " " (invoice.printed_number(&invoice.number)) }
                 style { (PreEscaped(STYLE.replace("var(--foot)", &foot))) }
             }
             body { main {
@@ -48,8 +41,8 @@ pub fn page(invoice: &Invoice) -> Result<String, Error> {
                     @if let Some(logo) = &issuer.logo { img src=(logo) alt=(issuer.name); }
                 }
                 .parties {
-                    (from) (to)
-                    (dates(invoice, bill_to.reference.clone()))
+                    @for block in &labels::parties(invoice) { (party(block)) }
+                    (dates(invoice))
                 }
                 (sums(invoice, &summary(invoice)?))
                 @if !bill_to.notes.is_empty() { section { @for note in &bill_to.notes { p { (note) } } } }
@@ -66,70 +59,36 @@ pub fn page(invoice: &Invoice) -> Result<String, Error> {
     Ok(page.into_string())
 }
 
-fn party(
-    invoice: &Invoice,
-    role: &'static str,
-    name: &str,
-    address: &[String],
-    [country, tax_id, register]: [&Option<String>; 3],
-) -> Markup {
+fn party(party: &PartyBlock<'_>) -> Markup {
     html! {
         section {
-            h2 { (invoice.word(role)) }
-            p { strong { (name) } }
-            @for line in address.iter().chain(country) { p { (line) } }
-            @if let Some(id) = tax_id { p { (invoice.word("Tax id")) " " (id) } }
-            @if let Some(entry) = register { p { (entry) } }
+            h2 { (party.role) }
+            p { strong { (party.name) } }
+            @for line in &party.lines { p { (line) } }
         }
     }
 }
 
-fn dates(invoice: &Invoice, reference: Option<String>) -> Markup {
-    let rows = [
-        ("Number", Some(invoice.number.clone())),
-        ("Date", Some(invoice.day().date().to_string())),
-        ("Period", Some(days(&invoice.calendar.period(invoice.body.cycle)))),
-        ("Due", invoice.due_day().map(|day| day.date().to_string())),
-        ("Reference", reference),
-        ("Corrects", Some(invoice.amends.all.join(", ")).filter(|numbers| !numbers.is_empty())),
-    ];
-    let stated = rows.into_iter().filter_map(|(word, value)| Some((invoice.word(word), value?)));
-    html! { dl { @for (word, value) in stated { dt { (word) } dd { (value) } } } }
+fn dates(invoice: &Invoice) -> Markup {
+    let facts = labels::facts(invoice, &invoice.calendar.period(invoice.body.cycle));
+    html! { dl { @for (word, value) in facts { dt { (word) } dd { (value) } } } }
 }
 
 fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
     let (body, word) = (&invoice.body, |word| invoice.word(word));
-    let money = |amount: Money| grouped(&amount.digits(body.currency));
+    let money = |amount: Money| labels::money(invoice, amount);
     let row = |sum: &Sum| {
-        let name = match &sum.kind {
-            SumKind::Service(id) => invoice.seller.service(id).to_owned(),
-            SumKind::Tax(name, share) => format!("{name}, {} % {} {}", share.percent(), word("of"), money(sum.base)),
-            SumKind::Refund => invoice.describe_refund(),
-            SumKind::Prepayment => word("Prepayment").to_owned(),
-            SumKind::Credits => word("Credits").to_owned(),
-            SumKind::Prepaid => word("Prepaid").to_owned(),
-            SumKind::AlreadyRefunded => word("Already refunded").to_owned(),
-            SumKind::Rounding => word("Rounding").to_owned(),
-        };
+        let name = labels::sum_name(invoice, sum);
         html! { tr { th scope="row" { (name) } td.number { (money(sum.amount)) } } }
     };
 
     // Only taxes make a subtotal worth its row.
     let (net, rest) = all.split_at(all.iter().position(Sum::is_tax).unwrap_or(all.len()));
     let subtotal = (!rest.is_empty()).then(|| Money(net.iter().map(|own| own.amount.0).sum()));
-    let is_off = |sum: &Sum| match sum.kind {
-        SumKind::Tax(_, share) if body.refund.is_none() => {
-            sum.base.share(share).and_then(|own| own.round(body.currency.minor_unit() as i32, Rounding::HalfUp))
-                != Some(sum.amount)
-        }
-        _ => false,
-    };
-    let is_further = body.difference.as_ref().is_some_and(|own| !own.earlier.is_empty());
-    let rounding = match (invoice.seller.tax_rounding, is_further) {
-        (TaxRounding::PerService, false) => "Taxes are rounded for each service.",
-        (TaxRounding::PerService, true) => "Taxes are rounded for each service, over all bills of the period.",
-        (TaxRounding::PerRate, _) => "Taxes are rounded for each rate, over all bills of the period.",
-    };
+    let taxes = all.iter().filter_map(|sum| match sum.kind {
+        SumKind::Tax(_, rate) => Some((sum.base, rate, sum.amount)),
+        _ => None,
+    });
     let reasons = all.iter().filter_map(|sum| match &sum.kind {
         SumKind::Tax(name, Rate::ZERO) => Some((name, invoice.exemption_reason(name)?)),
         _ => None,
@@ -149,16 +108,11 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
                 }
             }
             @for (name, reason) in reasons { p { (name) ": " (reason) } }
-            @if all.iter().any(is_off) { p.quiet { (word(rounding)) } }
-            @if let Some(own) = &body.exchange {
-                p.quiet { (word("Exchange rate")) ": 1 " (own.from) " = " (own.rate) " " (own.to) }
-            }
+            @if let Some(reason) = labels::reason(invoice).filter(|_| body.is_void()) { p { (reason) } }
+            @if let Some(note) = labels::tax_rounding_note(invoice, taxes) { p.quiet { (note) } }
+            @if let Some(own) = &body.exchange { p.quiet { (labels::exchange_rate(invoice, own)) } }
         }
     }
-}
-
-fn payable_word(invoice: &Invoice) -> &str {
-    invoice.word(if invoice.body.payable < Money::ZERO { "Amount credited" } else { "Amount due" })
 }
 
 fn lines(invoice: &Invoice) -> Markup {
@@ -229,14 +183,6 @@ fn exact(amount: Money, currency: Currency) -> Markup {
     let (digits, decimals) = (amount.digits(currency), currency.minor_unit() as usize);
     let end = digits.find('.').map_or(digits.len(), |point| point + decimals + usize::from(decimals > 0));
     html! { (grouped(&digits[..end])) span.fine { (digits[end..]) } }
-}
-
-/// A decimal with spaces that do not break between its thousands: no language reads those as a decimal sign.
-fn grouped(decimal: &str) -> String {
-    let (first, end) = (usize::from(decimal.starts_with('-')), decimal.find('.').unwrap_or(decimal.len()));
-    let mut text = decimal.to_owned();
-    (first + 1..end).rev().filter(|at| (end - at) % 3 == 0).for_each(|at| text.insert(at, '\u{a0}'));
-    text
 }
 
 /// A string of CSS in which no letter of a name can end the string or its element.

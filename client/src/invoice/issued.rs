@@ -12,6 +12,7 @@ use reckoner_shard::billing::paid_terms::AT_RATE_OF_THEN;
 use reckoner_shard::billing::refund::ALREADY_REFUNDED;
 use reckoner_shard::billing::return_stage::GOES_BACK;
 use reckoner_shard::contract::balance::BalanceKind;
+use reckoner_shard::contract::currency::Exchange;
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
 use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
@@ -84,6 +85,11 @@ impl Seller {
         self.services.get(id).and_then(|own| own.name.as_deref()).unwrap_or(id)
     }
 
+    /// The display name of a SKU or a fee.
+    pub(super) fn product<'s>(&'s self, id: &'s str) -> &'s str {
+        self.names.get(id).map_or(id, String::as_str)
+    }
+
     /// The FOCUS category of a service.
     pub fn category(&self, id: &str) -> &str {
         self.services.get(id).and_then(|own| own.category.as_deref()).unwrap_or("Other")
@@ -99,6 +105,26 @@ impl Invoice {
     /// The payer's entry in the contract.
     pub fn bill_to(&self) -> Option<&BillToDocument> {
         BillToDocument::of(&self.contract.as_ref()?.bill_to, &self.body.payer)
+    }
+
+    /// Whether the payer gets e-invoices.
+    pub fn is_e_invoice(&self) -> bool {
+        self.bill_to().and_then(|own| own.e_invoice).unwrap_or(self.seller.issuer.e_invoice)
+    }
+
+    /// Whether the bill is printed as a credit note.
+    pub fn is_credit_note(&self) -> bool {
+        self.body.payable < Money::ZERO || (self.body.payable.is_zero() && self.body.is_void())
+    }
+
+    /// Whether a line takes a charge back. A void negates all lines, so its signs mean the opposite.
+    pub(super) fn is_reversal(&self, line: &Line) -> bool {
+        if self.body.is_void() { line.amount > Money::ZERO } else { line.amount < Money::ZERO }
+    }
+
+    /// The exchange rate of the bill, or of the bill that it credits.
+    pub(super) fn exchange(&self) -> Option<&Exchange> {
+        self.body.exchange.as_ref().or_else(|| self.refunds.as_ref()?.body.exchange.as_ref())
     }
 
     pub fn payer_name(&self) -> &str {
@@ -155,7 +181,7 @@ impl Invoice {
     pub fn describe(&self, line: &Line) -> String {
         let item = self.body.item(line);
         let sku = item.map_or("", |item| item.sku.as_str());
-        let name = self.seller.names.get(sku).map_or(sku, String::as_str);
+        let name = self.seller.product(sku);
         let with = |word| format!("{name}, {}", self.word(word));
         match &line.source {
             Source::FreeUnits { .. } | Source::FreePool { .. } => with("free"),
@@ -165,7 +191,7 @@ impl Invoice {
             Source::PricePart { part: PricePart::YearToDate | PricePart::AsPaid, .. } => with("year to date"),
             Source::PricePart { part: PricePart::Minimum { .. }, .. } => with("minimum"),
             Source::PricePart { part: PricePart::Maximum { .. }, .. } => with("maximum"),
-            Source::Fee { part, .. } if line.amount < Money::ZERO => format!("{} {}", with("unused"), days(part)),
+            Source::Fee { part, .. } if self.is_reversal(line) => format!("{} {}", with("unused"), days(part)),
             Source::Fee { part, .. } => format!("{name}, {}", days(part)),
             Source::Clause { text, .. } if line.kind() == LineKind::InPrices => {
                 format!("{text}, {}", self.word("in prices"))
@@ -223,8 +249,13 @@ pub fn kind_of(line: &Line) -> LineKind {
     }
 }
 
+/// The last instant of a period, or its start if it is empty.
+pub(super) fn last_instant(period: &Period) -> Timestamp {
+    Timestamp((period.until.0 - 1).max(period.from.0))
+}
+
 /// The first and the last day of a time.
 pub fn days(time: &Period) -> String {
-    let (first, last) = (time.from.date(), Timestamp((time.until.0 - 1).max(time.from.0)).date());
+    let (first, last) = (time.from.date(), last_instant(time).date());
     if first == last { first.to_string() } else { format!("{first} – {last}") }
 }

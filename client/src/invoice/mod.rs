@@ -2,7 +2,13 @@
 //! Exports read the same.
 
 mod amendment;
+mod e_invoice;
 pub mod fetch;
 pub mod html;
 pub mod issued;
+pub mod itemized;
+mod labels;
+mod pdf;
+pub mod print;
 pub mod summary;
+mod xml;

@@ -95,7 +95,10 @@ fn responses(call: &Call, schemas: &mut Schemas) -> Value {
     let mut content = json!({ "application/json": { "schema": reference(&output, true, schemas) } });
     if call.answers_file() {
         schemas.shift_remove(output.name());
-        content = json!({ "text/csv": {}, if call.name == "Bills.Print" { "text/html" } else { "text/plain" }: {} });
+        content = match call.name == "Bills.Print" {
+            true => json!({ "text/csv": {}, "text/html": {}, "application/pdf": {}, "application/xml": {} }),
+            false => json!({ "text/csv": {}, "text/plain": {} }),
+        };
     } else if call.method.is_server_streaming() {
         content = json!({ "text/event-stream": {} });
     }

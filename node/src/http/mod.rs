@@ -1,6 +1,7 @@
 //! JSON under `/v1`. A request becomes the message of a gRPC call, passes the same gate, and is carried out by the same
 //! service; only usage and streams of changes have code of their own. [`router::answer`] is the place to begin.
 
+mod accept;
 mod body;
 mod changes;
 mod cloud_events;

@@ -13,7 +13,8 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::body::{self, CSV, JSON};
+use super::accept::bill_format;
+use super::body::{self, JSON};
 use super::problem::Problem;
 use super::{changes, events, transcode, usage};
 use crate::base::error::ApiError;
@@ -113,9 +114,9 @@ async fn carry_out(
     }
 }
 
-/// A bill is printed for whoever asks for it as a page or a table.
+/// A bill is printed for whoever asks for it as a file.
 fn by_type(handler: Handler, parts: &Parts) -> Handler {
-    let wants_file = ["text/html", CSV].iter().any(|kind| body::header_of(&parts.headers, "accept").starts_with(kind));
+    let wants_file = bill_format(body::header_of(&parts.headers, "accept")).is_some();
     match handler {
         Handler::Contract(call, route)
             if wants_file && call.name == "Bills.Show" && route.names().any(|own| own == "number") =>

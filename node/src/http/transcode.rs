@@ -17,6 +17,7 @@ use serde_json::Value as Json;
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
+use super::accept::bill_format;
 use super::body::{self, CSV, JSON, JSON_LINES, header_of};
 use super::forward;
 use super::problem::Problem;
@@ -152,8 +153,11 @@ async fn request_of(
         json_in::set_object(&mut request, &members, if text.is_empty() { "{}" } else { &text }, "", &mut faults);
     }
 
-    if call.name == "Bills.Print" && parameters.is_empty() && header_of(&parts.headers, "accept").starts_with(CSV) {
-        request.set_field_by_name("format", Value::String("csv".to_owned()));
+    if call.name == "Bills.Print"
+        && parameters.is_empty()
+        && let Some(format) = bill_format(header_of(&parts.headers, "accept"))
+    {
+        request.set_field_by_name("format", Value::String(format.to_owned()));
     }
     all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
     if parts.headers.contains_key(header::IF_MATCH) {

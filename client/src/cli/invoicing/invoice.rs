@@ -1,4 +1,4 @@
-//! `bills print`: a bill as one HTML file, or as the PDF that a browser on this machine makes of it.
+//! `bills print`: a bill as an HTML file, a PDF or an e-invoice.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,9 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::invoice::fetch::InvoiceReader;
 use crate::invoice::html;
+use crate::invoice::issued::Invoice;
+use crate::invoice::print::{Format, Printout, print};
 use crate::task::Offload;
-
-/// Browsers that print without a window, as they are called on the path.
-const BROWSERS: [&str; 5] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable", "microsoft-edge"];
 
 /// A browser needs about a second for each hundred pages.
 const BROWSER_PATIENCE: Duration = Duration::from_secs(300);
@@ -31,10 +30,10 @@ pub struct PrintArguments {
     /// Number of the bill to print, such as acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
-    /// File to write. The name must end in .html or .pdf
+    /// File to write. The name must end in .html or .pdf, or for an e-invoice in .xml (UBL), .cii.xml or .factur-x.pdf
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Chromium, Chrome or Edge executable that renders the PDF. Defaults to the first one found on PATH
+    /// Chromium, Chrome or Edge executable that prints the HTML invoice as the PDF. By default, no browser is used
     #[arg(long, env = "RECKONER_BROWSER", value_name = "PROGRAM")]
     pub browser: Option<PathBuf>,
 }
@@ -42,26 +41,16 @@ pub struct PrintArguments {
 /// Runs `bills print`.
 pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
     let name = arguments.out.display().to_string();
-    let browser = match arguments.out.extension().and_then(|own| own.to_str()).map(str::to_ascii_lowercase).as_deref() {
-        Some("html" | "htm") => None,
-        Some("pdf") => Some(arguments.browser.clone().map_or_else(find_browser, Ok)?),
-        _ => {
-            return Err(Error::invalid(format!(
-                "{name} has an unsupported extension; use a file name that ends in .html or .pdf"
-            )));
-        }
-    };
+    let format = Format::of_file(&name).ok_or_else(|| {
+        Error::invalid(format!("{name} has an unsupported extension; use a file name that ends in .html, .pdf or .xml"))
+    })?;
     let reader = InvoiceReader::new(client.clone(), Offload::in_place());
-    let page = html::page(&reader.one(&arguments.customer, &arguments.bill).await?)?;
-    let bytes = match browser {
-        Some(browser) => pdf(&browser, &page).await.map_err(|error| {
-            Error::invalid(format!(
-                "{} did not produce a PDF: {error}; specify another browser with --browser",
-                browser.display()
-            ))
-        })?,
-        None => page.into_bytes(),
+    let invoice = reader.one(&arguments.customer, &arguments.bill).await?;
+    let Printout { bytes, warnings } = match &arguments.browser {
+        Some(browser) if format == Format::Pdf => print_in_browser(browser, &invoice).await?,
+        _ => print(&invoice, format)?,
     };
+    warnings.iter().for_each(|warning| out.warn(warning));
 
     std::fs::write(&arguments.out, bytes).map_err(|error| Error::invalid(format!("cannot write {name}: {error}")))?;
     match out.is_json() {
@@ -71,12 +60,13 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
     Ok(Exit::Ok)
 }
 
-fn find_browser() -> Result<PathBuf, Error> {
-    let folders: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
-    let mut all = BROWSERS.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
-    let next = "install one of these browsers, specify its path with --browser, or write an .html file instead";
-    all.find(|path| path.is_file())
-        .ok_or_else(|| Error::invalid(format!("writing a PDF requires Chromium, Chrome or Edge; {next}")))
+async fn print_in_browser(browser: &Path, invoice: &Invoice) -> Result<Printout, Error> {
+    let next = "omit --browser and RECKONER_BROWSER to use the built-in PDF writer";
+    let bytes = pdf(browser, &html::page(invoice)?)
+        .await
+        .map_err(|error| Error::invalid(format!("{} did not produce a PDF: {error}; {next}", browser.display())))?;
+    let warning = invoice.is_e_invoice().then(|| format!("a PDF from a browser has no Factur-X data; {next}"));
+    Ok(Printout { bytes, warnings: Vec::from_iter(warning) })
 }
 
 async fn pdf(browser: &Path, page: &str) -> std::io::Result<Vec<u8>> {

@@ -10,7 +10,7 @@ use reckoner_client::export::event_journal::{self, Dialect, JournalDetail, Journ
 use reckoner_client::export::run::{self, Selection, Totals};
 use reckoner_client::export::table::csv_header;
 use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::invoice::html;
+use reckoner_client::invoice::print::{self, Format};
 use reckoner_client::proto::{ExportJournalRequest, ExportRequest, FilePart, PartiesReply, PrintRequest};
 use reckoner_client::task::Offload;
 use reckoner_shard::base::party::BillToDocument;
@@ -24,7 +24,6 @@ use crate::base::error::ApiError;
 use crate::gate::caller::Caller;
 use crate::routing::context::Context;
 
-const HTML: &str = "text/html; charset=utf-8";
 const CSV: &str = "text/csv; charset=utf-8; header=present";
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -39,23 +38,29 @@ pub fn offload(context: &Context) -> Offload {
 
 /// One bill.
 pub async fn print(context: &Context, request: PrintRequest) -> Result<BoxStream<FilePart>, ApiError> {
-    let (content_type, ending) = match request.format.as_str() {
-        "" | "html" => (HTML, "html"),
-        "csv" => (CSV, "csv"),
-        other => return Err(ApiError::invalid(format!("format '{other:.40}' is not supported; use html or csv"))),
+    let format = match request.format.as_str() {
+        "" => Some(Format::Html),
+        "csv" => None,
+        name => Some(Format::named(name).ok_or_else(|| {
+            ApiError::invalid(format!("format '{name:.40}' is not supported; use html, pdf, factur-x, ubl, cii or csv"))
+        })?),
     };
+    let (content_type, ending) = format.map_or((CSV, "csv"), |own| (own.content_type(), own.extension()));
     let (customer, reader) = (wire::account_in(&request.customer)?, reader(context));
     let invoice = reader.one(&customer, &request.number).await.map_err(ApiError::of_client)?;
+    let name = format!("{}.{ending}", invoice.printed_number(&invoice.number).replace(['/', '\\'], "-"));
     let write = move || {
-        if content_type == HTML {
-            return Ok(html::page(&invoice)?.into_bytes());
+        if let Some(format) = format {
+            let printout = print::print(&invoice, format)?;
+            printout.warnings.iter().for_each(|warning| tracing::warn!(bill = invoice.number, "{warning}"));
+            return Ok(printout.bytes);
         }
         let pieces =
             run::render(&[invoice], &[Dataset::Lines])?.pieces.into_iter().flat_map(|(_, own)| own.into_bytes());
         Ok(header_of(Dataset::Lines).into_iter().chain(pieces).collect())
     };
     let bytes = reader.offload.run(write).await.map_err(ApiError::of_client)?;
-    Ok(file(content_type, format!("{}.{ending}", request.number), stream::iter([Ok(bytes)])))
+    Ok(file(content_type, name, stream::iter([Ok(bytes)])))
 }
 
 /// One dataset of a cycle, as far as the caller may see its customers.

@@ -1,0 +1,155 @@
+//! Writes an e-invoice as a UN/CEFACT Cross Industry Invoice, in the EN 16931 profile of Factur-X. The schema fixes
+//! the order of the elements.
+
+use reckoner_shard::base::time::{Period, Timestamp};
+
+use super::model::{CREDIT_TRANSFER, EInvoice, Party, SPECIFICATION, VatCategory, unit_of};
+use crate::invoice::issued::last_instant;
+use crate::invoice::itemized::model::InvoiceLine;
+use crate::invoice::labels::corrected_numbers;
+use crate::invoice::xml::Xml;
+
+const NAMESPACES: [(&str, &str); 3] = [
+    ("xmlns:rsm", "urn:un:unece:uncefact:data:standard:CrossIndustryInvoice:100"),
+    ("xmlns:ram", "urn:un:unece:uncefact:data:standard:ReusableAggregateBusinessInformationEntity:100"),
+    ("xmlns:udt", "urn:un:unece:uncefact:data:standard:UnqualifiedDataType:100"),
+];
+
+pub fn write(document: &EInvoice<'_>) -> Vec<u8> {
+    let mut xml = Xml::document();
+    xml.group_with("rsm:CrossIndustryInvoice", &NAMESPACES, |xml| {
+        xml.text("rsm:ExchangedDocumentContext/ram:GuidelineSpecifiedDocumentContextParameter/ram:ID", SPECIFICATION);
+        xml.group("rsm:ExchangedDocument", |xml| {
+            xml.text("ram:ID", document.number());
+            xml.text("ram:TypeCode", document.type_code());
+            date(xml, "ram:IssueDateTime", document.invoice.day());
+            document.notes.iter().for_each(|note| xml.text("ram:IncludedNote/ram:Content", note));
+        });
+        xml.group("rsm:SupplyChainTradeTransaction", |xml| transaction(xml, document));
+    });
+    xml.finish()
+}
+
+fn transaction(xml: &mut Xml, document: &EInvoice<'_>) {
+    for (index, (item, category)) in document.lines.iter().enumerate() {
+        xml.group("ram:IncludedSupplyChainTradeLineItem", |xml| line(xml, document, index + 1, item, *category));
+    }
+    xml.group("ram:ApplicableHeaderTradeAgreement", |xml| {
+        xml.text("ram:BuyerReference", &document.buyer_reference);
+        xml.group("ram:SellerTradeParty", |xml| party(xml, &document.seller));
+        xml.group("ram:BuyerTradeParty", |xml| party(xml, &document.buyer));
+    });
+    // The schema requires this group, and validators report it if it is empty.
+    xml.text("ram:ApplicableHeaderTradeDelivery/ram:ShipToTradeParty/ram:Name", &document.buyer.name);
+    xml.group("ram:ApplicableHeaderTradeSettlement", |xml| settlement(xml, document));
+}
+
+fn line(xml: &mut Xml, document: &EInvoice<'_>, id: usize, line: &InvoiceLine, category: VatCategory) {
+    let ((quantity, price), (unit_code, unit_name)) = (document.quantity_and_price(line), unit_of(line));
+    xml.group("ram:AssociatedDocumentLineDocument", |xml| {
+        xml.text("ram:LineID", &id.to_string());
+        xml.text("ram:IncludedNote/ram:Content", unit_name);
+    });
+    xml.group("ram:SpecifiedTradeProduct", |xml| {
+        xml.text("ram:Name", &line.name);
+        xml.text("ram:Description", &line.details);
+    });
+    xml.text("ram:SpecifiedLineTradeAgreement/ram:NetPriceProductTradePrice/ram:ChargeAmount", &price);
+    xml.text_with("ram:SpecifiedLineTradeDelivery/ram:BilledQuantity", &[("unitCode", unit_code)], &quantity);
+    xml.group("ram:SpecifiedLineTradeSettlement", |xml| {
+        xml.group("ram:ApplicableTradeTax", |xml| {
+            xml.text("ram:TypeCode", "VAT");
+            xml.text("ram:CategoryCode", category.code);
+            xml.text("ram:RateApplicablePercent", &category.percent());
+        });
+        if let Some(days) = &line.period {
+            period(xml, days);
+        }
+        let amount = document.digits(line.amount);
+        xml.text("ram:SpecifiedTradeSettlementLineMonetarySummation/ram:LineTotalAmount", &amount);
+    });
+}
+
+fn party(xml: &mut Xml, party: &Party) {
+    xml.text("ram:ID", &party.id);
+    xml.text("ram:Name", &party.name);
+    xml.text("ram:SpecifiedLegalOrganization/ram:ID", &party.register);
+    xml.group("ram:PostalTradeAddress", |xml| {
+        let paths = ["ram:LineOne", "ram:LineTwo", "ram:LineThree"];
+        paths.iter().zip(&party.address).for_each(|(path, line)| xml.text(path, line));
+        xml.text("ram:CountryID", &party.country);
+    });
+    xml.text_with("ram:SpecifiedTaxRegistration/ram:ID", &[("schemeID", "VA")], &party.vat_id);
+    xml.text_with("ram:SpecifiedTaxRegistration/ram:ID", &[("schemeID", "FC")], &party.tax_number);
+}
+
+fn settlement(xml: &mut Xml, document: &EInvoice<'_>) {
+    let invoice = document.invoice;
+    if document.iban.is_some() {
+        xml.text("ram:PaymentReference", document.number());
+    }
+    if let Some((currency, _)) = document.totals.domestic_tax {
+        xml.text("ram:TaxCurrencyCode", &currency.to_string());
+    }
+    xml.text("ram:InvoiceCurrencyCode", &invoice.body.currency.to_string());
+    if let Some(iban) = &document.iban {
+        xml.group("ram:SpecifiedTradeSettlementPaymentMeans", |xml| {
+            xml.text("ram:TypeCode", CREDIT_TRANSFER);
+            xml.text("ram:PayeePartyCreditorFinancialAccount/ram:IBANID", iban);
+        });
+    }
+
+    for (category, row) in &document.breakdown {
+        xml.group("ram:ApplicableTradeTax", |xml| {
+            xml.text("ram:CalculatedAmount", &document.digits(row.amount));
+            xml.text("ram:TypeCode", "VAT");
+            xml.text("ram:ExemptionReason", &row.reasons.join("; "));
+            xml.text("ram:BasisAmount", &document.digits(row.base));
+            xml.text("ram:CategoryCode", category.code);
+            xml.text("ram:ExemptionReasonCode", category.reason_code());
+            xml.text("ram:RateApplicablePercent", &category.percent());
+        });
+    }
+
+    period(xml, &document.totals.period);
+    xml.group("ram:SpecifiedTradePaymentTerms", |xml| {
+        xml.text("ram:Description", &document.payment_terms);
+        if let Some(day) = invoice.due_day() {
+            date(xml, "ram:DueDateDateTime", day);
+        }
+    });
+    xml.group("ram:SpecifiedTradeSettlementHeaderMonetarySummation", |xml| totals(xml, document));
+    for number in corrected_numbers(invoice) {
+        xml.text("ram:InvoiceReferencedDocument/ram:IssuerAssignedID", number);
+    }
+}
+
+fn totals(xml: &mut Xml, document: &EInvoice<'_>) {
+    let (totals, currency) = (document.totals, document.invoice.body.currency.to_string());
+    xml.text("ram:LineTotalAmount", &document.digits(totals.net));
+    xml.text("ram:TaxBasisTotalAmount", &document.digits(totals.net));
+    xml.text_with("ram:TaxTotalAmount", &[("currencyID", &currency)], &document.digits(totals.tax));
+    if let Some((currency, tax)) = totals.domestic_tax {
+        xml.text_with("ram:TaxTotalAmount", &[("currencyID", &currency.to_string())], &tax.to_string());
+    }
+    if !totals.rounding.is_zero() {
+        xml.text("ram:RoundingAmount", &document.digits(totals.rounding));
+    }
+    xml.text("ram:GrandTotalAmount", &document.digits(totals.gross()));
+    if !totals.settled.is_zero() {
+        xml.text("ram:TotalPrepaidAmount", &document.digits(totals.settled));
+    }
+    xml.text("ram:DuePayableAmount", &document.digits(totals.payable));
+}
+
+fn period(xml: &mut Xml, period: &Period) {
+    xml.group("ram:BillingSpecifiedPeriod", |xml| {
+        date(xml, "ram:StartDateTime", period.from);
+        date(xml, "ram:EndDateTime", last_instant(period));
+    });
+}
+
+fn date(xml: &mut Xml, path: &str, day: Timestamp) {
+    let digits = day.date().to_string().replace('-', "");
+    xml.text_with(&format!("{path}/udt:DateTimeString"), &[("format", "102")], &digits);
+}

@@ -1,0 +1,154 @@
+//! Writes an e-invoice as a UBL 2.1 `Invoice` or `CreditNote`. The schemas fix the order of the elements.
+
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::Period;
+
+use super::model::{CREDIT_TRANSFER, EInvoice, Party, SPECIFICATION, VatCategory, unit_of};
+use crate::invoice::issued::last_instant;
+use crate::invoice::itemized::model::InvoiceLine;
+use crate::invoice::labels::corrected_numbers;
+use crate::invoice::xml::Xml;
+
+pub fn write(document: &EInvoice<'_>) -> Vec<u8> {
+    let root = if document.invoice.is_credit_note() { "CreditNote" } else { "Invoice" };
+    let [main, cac, cbc] = [root, "CommonAggregateComponents", "CommonBasicComponents"]
+        .map(|name| format!("urn:oasis:names:specification:ubl:schema:xsd:{name}-2"));
+    let mut xml = Xml::document();
+    xml.group_with(root, &[("xmlns", &main), ("xmlns:cac", &cac), ("xmlns:cbc", &cbc)], |xml| {
+        header(xml, document, root);
+        xml.group("cac:AccountingSupplierParty/cac:Party", |xml| party(xml, &document.seller));
+        xml.group("cac:AccountingCustomerParty/cac:Party", |xml| party(xml, &document.buyer));
+        payment(xml, document);
+        taxes(xml, document);
+        xml.group("cac:LegalMonetaryTotal", |xml| totals(xml, document));
+        for (index, (item, category)) in document.lines.iter().enumerate() {
+            xml.group(&format!("cac:{root}Line"), |xml| line(xml, document, index + 1, item, *category));
+        }
+    });
+    xml.finish()
+}
+
+fn header(xml: &mut Xml, document: &EInvoice<'_>, root: &str) {
+    let invoice = document.invoice;
+    xml.text("cbc:CustomizationID", SPECIFICATION);
+    xml.text("cbc:ID", document.number());
+    xml.text("cbc:IssueDate", &invoice.day().date().to_string());
+    if let Some(day) = invoice.due_day() {
+        xml.text("cbc:DueDate", &day.date().to_string());
+    }
+    xml.text(&format!("cbc:{root}TypeCode"), document.type_code());
+    for note in &document.notes {
+        // Text between two number signs is read as a subject code, so such a note gets the general code first.
+        let subject = if note.matches('#').count() > 1 { "#AAI#" } else { "" };
+        xml.text("cbc:Note", &format!("{subject}{note}"));
+    }
+    xml.text("cbc:DocumentCurrencyCode", &invoice.body.currency.to_string());
+    if let Some((currency, _)) = document.totals.domestic_tax {
+        xml.text("cbc:TaxCurrencyCode", &currency.to_string());
+    }
+    xml.text("cbc:BuyerReference", &document.buyer_reference);
+    period(xml, &document.totals.period);
+    for number in corrected_numbers(invoice) {
+        xml.text("cac:BillingReference/cac:InvoiceDocumentReference/cbc:ID", number);
+    }
+}
+
+fn party(xml: &mut Xml, party: &Party) {
+    xml.text("cac:PartyIdentification/cbc:ID", &party.id);
+    xml.group("cac:PostalAddress", |xml| {
+        let paths = ["cbc:StreetName", "cbc:AdditionalStreetName", "cac:AddressLine/cbc:Line"];
+        paths.iter().zip(&party.address).for_each(|(path, line)| xml.text(path, line));
+        xml.text("cac:Country/cbc:IdentificationCode", &party.country);
+    });
+    for (scheme, id) in [("VAT", &party.vat_id), ("FC", &party.tax_number)] {
+        if !id.is_empty() {
+            xml.group("cac:PartyTaxScheme", |xml| {
+                xml.text("cbc:CompanyID", id);
+                xml.text("cac:TaxScheme/cbc:ID", scheme);
+            });
+        }
+    }
+    xml.group("cac:PartyLegalEntity", |xml| {
+        xml.text("cbc:RegistrationName", &party.name);
+        xml.text("cbc:CompanyID", &party.register);
+    });
+}
+
+fn payment(xml: &mut Xml, document: &EInvoice<'_>) {
+    if let Some(iban) = &document.iban {
+        xml.group("cac:PaymentMeans", |xml| {
+            xml.text("cbc:PaymentMeansCode", CREDIT_TRANSFER);
+            xml.text("cbc:PaymentID", document.number());
+            xml.text("cac:PayeeFinancialAccount/cbc:ID", iban);
+        });
+    }
+    xml.text("cac:PaymentTerms/cbc:Note", &document.payment_terms);
+}
+
+fn taxes(xml: &mut Xml, document: &EInvoice<'_>) {
+    xml.group("cac:TaxTotal", |xml| {
+        amount(xml, document, "cbc:TaxAmount", document.totals.tax);
+        for (category, row) in &document.breakdown {
+            xml.group("cac:TaxSubtotal", |xml| {
+                amount(xml, document, "cbc:TaxableAmount", row.base);
+                amount(xml, document, "cbc:TaxAmount", row.amount);
+                xml.group("cac:TaxCategory", |xml| {
+                    xml.text("cbc:ID", category.code);
+                    xml.text("cbc:Percent", &category.percent());
+                    xml.text("cbc:TaxExemptionReasonCode", category.reason_code());
+                    xml.text("cbc:TaxExemptionReason", &row.reasons.join("; "));
+                    xml.text("cac:TaxScheme/cbc:ID", "VAT");
+                });
+            });
+        }
+    });
+    if let Some((currency, tax)) = document.totals.domestic_tax {
+        xml.text_with("cac:TaxTotal/cbc:TaxAmount", &[("currencyID", &currency.to_string())], &tax.to_string());
+    }
+}
+
+fn totals(xml: &mut Xml, document: &EInvoice<'_>) {
+    let totals = document.totals;
+    amount(xml, document, "cbc:LineExtensionAmount", totals.net);
+    amount(xml, document, "cbc:TaxExclusiveAmount", totals.net);
+    amount(xml, document, "cbc:TaxInclusiveAmount", totals.gross());
+    for (path, value) in [("cbc:PrepaidAmount", totals.settled), ("cbc:PayableRoundingAmount", totals.rounding)] {
+        if !value.is_zero() {
+            amount(xml, document, path, value);
+        }
+    }
+    amount(xml, document, "cbc:PayableAmount", totals.payable);
+}
+
+fn line(xml: &mut Xml, document: &EInvoice<'_>, id: usize, line: &InvoiceLine, category: VatCategory) {
+    let ((quantity, price), (unit_code, unit_name)) = (document.quantity_and_price(line), unit_of(line));
+    let quantity_path = if document.invoice.is_credit_note() { "cbc:CreditedQuantity" } else { "cbc:InvoicedQuantity" };
+    xml.text("cbc:ID", &id.to_string());
+    xml.text("cbc:Note", unit_name);
+    xml.text_with(quantity_path, &[("unitCode", unit_code)], &quantity);
+    amount(xml, document, "cbc:LineExtensionAmount", line.amount);
+    if let Some(days) = &line.period {
+        period(xml, days);
+    }
+    xml.group("cac:Item", |xml| {
+        xml.text("cbc:Description", &line.details);
+        xml.text("cbc:Name", &line.name);
+        xml.group("cac:ClassifiedTaxCategory", |xml| {
+            xml.text("cbc:ID", category.code);
+            xml.text("cbc:Percent", &category.percent());
+            xml.text("cac:TaxScheme/cbc:ID", "VAT");
+        });
+    });
+    xml.text_with("cac:Price/cbc:PriceAmount", &[("currencyID", &document.invoice.body.currency.to_string())], &price);
+}
+
+fn period(xml: &mut Xml, period: &Period) {
+    xml.group("cac:InvoicePeriod", |xml| {
+        xml.text("cbc:StartDate", &period.from.date().to_string());
+        xml.text("cbc:EndDate", &last_instant(period).date().to_string());
+    });
+}
+
+fn amount(xml: &mut Xml, document: &EInvoice<'_>, path: &str, amount: Money) {
+    xml.text_with(path, &[("currencyID", &document.invoice.body.currency.to_string())], &document.digits(amount));
+}

@@ -1,0 +1,5 @@
+//! A bill as rounded net lines with their tax rates. The PDF and both e-invoice syntaxes are written from this model.
+
+mod charges;
+pub mod model;
+mod tax_allocation;

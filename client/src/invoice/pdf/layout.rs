@@ -1,0 +1,219 @@
+//! Arranges an invoice on pages: the parties, the table of lines, the totals and the notes.
+
+use reckoner_shard::base::money::{Money, Rate};
+
+use super::canvas::{Canvas, Cell, Column, LEADING, LEFT, PADDING, RIGHT, Style, height};
+use super::logo::Logo;
+use crate::invoice::issued::{Invoice, days};
+use crate::invoice::itemized::model::{InvoiceLine, ItemizedInvoice};
+use crate::invoice::labels::{self, grouped};
+
+const BODY: Style = Style { size: 9.0, is_bold: false, grey: 0.07 };
+const STRONG: Style = Style { is_bold: true, ..BODY };
+const QUIET: Style = Style { size: 8.0, grey: 0.35, ..BODY };
+const LABEL: Style = Style { is_bold: true, ..QUIET };
+const TOTAL: Style = Style { size: 11.0, ..STRONG };
+const TITLE: Style = Style { size: 22.0, ..STRONG };
+const LIGHT_RULE: f32 = 0.85;
+
+/// The space between columns, and between sections.
+const GAP: f32 = 14.0;
+const TITLE_WIDTH: f32 = 315.0;
+const PARTY_WIDTH: f32 = (RIGHT - LEFT - GAP) / 2.0;
+const TOTALS_LEFT: f32 = LEFT + 190.0;
+
+/// The widest that the quantity, price, tax and amount columns get. The description takes the rest.
+const NUMBER_WIDTHS_MAX: [f32; 4] = [105.0, 100.0, 50.0, 105.0];
+
+/// The most missing characters that a warning lists.
+const LISTED_MAX: usize = 8;
+
+/// The pages, and warnings about content that they cannot show.
+pub fn pages(invoice: &Invoice, itemized: &ItemizedInvoice) -> (Canvas, Vec<String>) {
+    let mut canvas = Canvas::new(invoice.seller.issuer.logo.as_deref().and_then(Logo::render));
+    heading(&mut canvas, invoice, itemized);
+    parties(&mut canvas, invoice);
+    let totals = total_rows(&mut canvas, invoice, itemized);
+    lines(&mut canvas, invoice, itemized, totals.iter().map(|row| height(row) + 2.0 * PADDING).sum());
+    for (index, row) in totals.iter().enumerate() {
+        if index + 1 == totals.len() {
+            canvas.rule(TOTALS_LEFT, BODY.grey);
+        }
+        canvas.table_row(row);
+    }
+    notes(&mut canvas, invoice, itemized);
+    footers(&mut canvas, invoice);
+
+    let warnings = warnings(&canvas, invoice);
+    (canvas, warnings)
+}
+
+fn heading(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice) {
+    // Lines have a fixed height, so a long title shrinks before it wraps.
+    let (title, right) = (labels::title(invoice), LEFT + TITLE_WIDTH);
+    let size = (TITLE.size * TITLE_WIDTH / canvas.measure(TITLE, title)).floor().clamp(TOTAL.size, TITLE.size);
+    let cell = canvas.cell(Column::Left(LEFT, right), &[(Style { size, ..TITLE }, title)]);
+    canvas.y -= GAP / 2.0;
+    canvas.row(&[cell]);
+    canvas.y -= GAP;
+
+    let (facts, label) = (labels::facts(invoice, &itemized.period), Style { grey: QUIET.grey, ..BODY });
+    let widest = facts.iter().map(|(word, _)| canvas.measure(label, word)).fold(0.0, f32::max);
+    let edge = LEFT + (widest + 1.0).min(TITLE_WIDTH / 2.0);
+    for (word, value) in facts {
+        let word = canvas.cell(Column::Left(LEFT, edge), &[(label, word)]);
+        let value = canvas.cell(Column::Left(edge + GAP, right), &[(BODY, value)]);
+        canvas.row(&[word, value]);
+    }
+    canvas.y -= 1.5 * GAP;
+}
+
+fn parties(canvas: &mut Canvas, invoice: &Invoice) {
+    let [from, to] = labels::parties(invoice);
+    let row = [(LEFT, from), (RIGHT - PARTY_WIDTH, to)].map(|(left, party)| {
+        let mut paragraphs = vec![(LABEL, party.role), (STRONG, party.name)];
+        paragraphs.extend(party.lines.iter().map(|line| (BODY, line.as_str())));
+        canvas.cell(Column::Left(left, left + PARTY_WIDTH), &paragraphs)
+    });
+    canvas.row(&row);
+    canvas.y -= 1.5 * GAP;
+}
+
+/// The paragraphs of a table row: description, quantity, price, tax rates and amount.
+type RowTexts = [Vec<(Style, String)>; 5];
+
+/// The last line stays on one page with the totals, which need `totals_height`.
+fn lines(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice, totals_height: f32) {
+    let word = |english| invoice.word(english);
+    let amount = format!("{}, {}", word("Amount"), invoice.body.currency);
+    let tax = if itemized.taxes.is_empty() { "" } else { word("Tax") };
+    let head =
+        [word("Description"), word("Quantity"), word("Rate"), tax, &amount].map(|text| vec![(LABEL, text.to_owned())]);
+    let rows: Vec<RowTexts> = itemized.lines.iter().map(|line| row_texts(invoice, itemized, line)).collect();
+
+    let (mut columns, mut right) = ([Column::Left(LEFT, RIGHT); 5], RIGHT);
+    for index in (1..columns.len()).rev() {
+        let texts = rows.iter().chain([&head]).flat_map(|row| &row[index]);
+        let widest = texts.map(|(style, text)| canvas.measure(*style, text)).fold(0.0, f32::max);
+        let left = right - (widest + 1.0).min(NUMBER_WIDTHS_MAX[index - 1]);
+        (columns[index], right) = (Column::Right(left, right), left - GAP);
+    }
+    columns[0] = Column::Left(LEFT, right);
+
+    let cells = |canvas: &mut Canvas, row: &RowTexts| -> Vec<Cell> {
+        columns.iter().zip(row).map(|(column, texts)| canvas.cell(*column, texts)).collect()
+    };
+    let head = cells(canvas, &head);
+    for (index, row) in rows.iter().enumerate() {
+        let row = cells(canvas, row);
+        let above = if index == 0 { height(&head) + 2.0 * PADDING } else { 0.0 };
+        let below = if index + 1 == rows.len() { totals_height } else { 0.0 };
+        if canvas.reserve(above + height(&row) + 2.0 * PADDING + below) || index == 0 {
+            canvas.table_row(&head);
+            canvas.rule(LEFT, BODY.grey);
+        }
+        canvas.table_row(&row);
+        canvas.rule(LEFT, LIGHT_RULE);
+    }
+}
+
+fn row_texts(invoice: &Invoice, itemized: &ItemizedInvoice, line: &InvoiceLine) -> RowTexts {
+    // The left-to-right mark keeps the dates in order beside details in a right-to-left script.
+    let details = match (line.period.as_ref().map(days), &line.details) {
+        (None, details) => details.clone(),
+        (Some(days), details) if details.is_empty() => days,
+        (Some(days), details) if details.is_ascii() => format!("{days} · {details}"),
+        (Some(days), details) => format!("{days} · \u{200e}{details}"),
+    };
+    let times = if line.unit.starts_with(|letter: char| letter.is_ascii_digit()) { "× " } else { "" };
+    let (quantity, price) = line.units.map_or_else(Default::default, |(quantity, price)| {
+        let quantity = vec![(BODY, grouped(&quantity.to_string())), (QUIET, format!("{times}{}", line.unit))];
+        (quantity, vec![(BODY, unit_price(invoice, price))])
+    });
+
+    // A rate is named only where its percentage does not identify it.
+    let taxes = line.taxes.iter().map(|index| &itemized.taxes[*index]).flat_map(|tax| {
+        let is_ambiguous = itemized.taxes.iter().any(|other| other.rate == tax.rate && other.name != tax.name);
+        [(BODY, format!("{} %", tax.rate.percent()))].into_iter().chain(is_ambiguous.then(|| (QUIET, tax.name.clone())))
+    });
+    let amount = vec![(BODY, labels::money(invoice, line.amount))];
+    [vec![(BODY, line.name.clone()), (QUIET, details)], quantity, price, taxes.collect(), amount]
+}
+
+/// A price with at least the decimals of the currency.
+fn unit_price(invoice: &Invoice, price: Rate) -> String {
+    let digits = price.to_string();
+    digits.parse().map_or_else(|_| grouped(&digits), |amount| labels::money(invoice, amount))
+}
+
+fn total_rows(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice) -> Vec<[Cell; 2]> {
+    let taxes = itemized.taxes.iter().map(|tax| (labels::tax_name(invoice, &tax.name, tax.rate, tax.base), tax.amount));
+    let mut sums: Vec<(String, Money)> = taxes.collect();
+    for (word, amount) in [("Already refunded", -itemized.settled), ("Rounding", itemized.rounding)] {
+        sums.extend((!amount.is_zero()).then(|| (invoice.word(word).to_owned(), amount)));
+    }
+    if !sums.is_empty() {
+        sums.insert(0, (invoice.word("Subtotal").to_owned(), itemized.net));
+    }
+
+    let payable = format!("{} {}", invoice.body.currency, labels::money(invoice, itemized.payable));
+    let sums = sums.into_iter().map(|(name, amount)| (BODY, name, labels::money(invoice, amount)));
+    let rows = sums.chain([(TOTAL, labels::payable_word(invoice).to_owned(), payable)]).map(|(style, name, amount)| {
+        let edge = RIGHT - canvas.measure(style, &amount) - GAP;
+        [(Column::Left(TOTALS_LEFT, edge), name), (Column::Right(edge, RIGHT), amount)]
+            .map(|(column, text)| canvas.cell(column, &[(style, text)]))
+    });
+    rows.collect()
+}
+
+fn notes(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice) {
+    let zero_rates = itemized.taxes.iter().filter(|tax| tax.rate.is_zero());
+    let reasons = zero_rates.filter_map(|tax| Some(format!("{}: {}", tax.name, invoice.exemption_reason(&tax.name)?)));
+    let domestic_tax = itemized
+        .domestic_tax
+        .map(|(currency, tax)| format!("{}: {currency} {}", invoice.word("Tax"), grouped(&tax.digits(currency))));
+    let mut notes: Vec<_> =
+        reasons.chain(labels::notes(invoice)).chain(domestic_tax).map(|note| (BODY, note)).collect();
+    let taxes = itemized.taxes.iter().map(|tax| (tax.base, tax.rate, tax.amount));
+    notes.extend(labels::tax_rounding_note(invoice, taxes).map(|note| (QUIET, note.to_owned())));
+
+    let instructions = invoice.seller.issuer.payment.iter().filter(|_| invoice.due_day().is_some());
+    let mut payment: Vec<_> = instructions.map(|line| (BODY, line.clone())).collect();
+    if !payment.is_empty() {
+        payment.insert(0, (LABEL, invoice.word("Payment").to_owned()));
+    }
+
+    for section in [notes, payment].iter().filter(|section| !section.is_empty()) {
+        let row = [canvas.cell(Column::Left(LEFT, RIGHT), section)];
+        canvas.y -= LEADING;
+        canvas.reserve(height(&row));
+        canvas.row(&row);
+    }
+}
+
+fn footers(canvas: &mut Canvas, invoice: &Invoice) {
+    let (count, edge) = (canvas.pages.len(), RIGHT - 5.0 * GAP);
+    for page in 0..count {
+        let name = canvas.cell(Column::Left(LEFT, edge), &[(QUIET, labels::footer(invoice))]);
+        let number = canvas.cell(Column::Right(edge, RIGHT), &[(QUIET, format!("{} / {count}", page + 1))]);
+        canvas.footer(page, &[name, number]);
+    }
+}
+
+fn warnings(canvas: &Canvas, invoice: &Invoice) -> Vec<String> {
+    let (mut warnings, missing) = (Vec::new(), &canvas.typesetter.missing);
+    if !missing.is_empty() {
+        let listed: Vec<String> = missing.iter().take(LISTED_MAX).map(|letter| format!("{letter:?}")).collect();
+        warnings.push(format!(
+            "the PDF shows code points for characters that no installed font has, such as {}; install a font that has \
+             them, for example from the packages fonts-noto-core and fonts-noto-cjk, and print again",
+            listed.join(", ")
+        ));
+    }
+    if invoice.seller.issuer.logo.is_some() && canvas.logo.is_none() {
+        let warning = "the PDF has no logo, because the image is unreadable, blank or larger than 16 megapixels; \
+                       replace `issuer.logo` in the catalogue";
+        warnings.push(warning.to_owned());
+    }
+    warnings
+}

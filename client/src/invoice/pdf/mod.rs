@@ -1,0 +1,11 @@
+//! PDF invoices. `layout` arranges an invoice on a `canvas`, and `file` writes the pages as PDF/A-3.
+
+mod canvas;
+pub mod file;
+mod font_subset;
+mod fonts;
+pub mod layout;
+mod logo;
+mod metadata;
+mod stream;
+mod text;

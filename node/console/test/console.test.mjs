@@ -286,6 +286,8 @@ describe("the console", { skip }, () => {
 
     const [printed] = await Promise.all([own.waitForEvent("popup"), button(own, "Print").first().click()]);
     await printed.getByText("Amount due").waitFor();
+    const [pdf] = await Promise.all([own.waitForEvent("download"), button(own, "PDF").first().click()]);
+    assert.match(pdf.suggestedFilename(), /^acme-\d+\.pdf$/);
     await own.getByRole("link", { name: "acme-0001" }).click();
     await own.getByRole("button", { name: "transfer, tier 1" }).first().click();
     await own.getByRole("link", { name: "usage by day" }).click();

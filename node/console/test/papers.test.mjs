@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { after, before, test } from "node:test";
 import { picture } from "./pictures.mjs";
-import { installed, launch, monthsAgo, newPage, openTown, skip, violations } from "./town.mjs";
+import { BROWSER, installed, launch, monthsAgo, newPage, openTown, skip, violations } from "./town.mjs";
 
 const [cycle, folder] = [monthsAgo(2), mkdtempSync(`${tmpdir()}/papers-`)];
 const run = (program, ...words) => execFileSync(program, words, { encoding: "utf8", stdio: "pipe" });
@@ -70,10 +70,21 @@ test("a printed bill is one file with both parties, whose sums add up", { skip }
 });
 
 test(
-  "its PDF has the number, the count of pages and the head of the table",
+  "its PDF from a browser has the number, the count of pages and the head of the table",
   { skip: skip || lacks("pdftotext") },
   () => {
-    town.run("bills", "print", "--customer", "acme", "--bill", "acme-0001", "--out", `${folder}/bill.pdf`);
+    town.run(
+      "bills",
+      "print",
+      "--customer",
+      "acme",
+      "--bill",
+      "acme-0001",
+      "--out",
+      `${folder}/bill.pdf`,
+      "--browser",
+      BROWSER,
+    );
     const pages = run("pdftotext", "-layout", `${folder}/bill.pdf`, "-").split("\f").slice(0, -1);
     assert.ok(pages.length > 1);
     pages.forEach((page, at) =>
@@ -82,6 +93,25 @@ test(
     pages.slice(1).forEach((page) => assert.match(page, /Account +Description +Quantity/));
   },
 );
+
+test("the Python package gets the same PDF and e-invoices as any HTTP client", async () => {
+  const script = `
+import sys, pathlib
+sys.path.insert(0, "../../client/python/src")
+from reckoner import Reckoner
+acme, folder = Reckoner(*sys.argv[1:3]).customer("acme"), pathlib.Path(sys.argv[3])
+(folder / "pdf").write_bytes(acme.invoice_pdf("acme-0001"))
+(folder / "factur-x").write_bytes(acme.invoice_pdf("acme-0001", factur_x=True))
+(folder / "ubl").write_bytes(acme.invoice_xml("acme-0001"))
+(folder / "cii").write_bytes(acme.invoice_xml("acme-0001", "cii"))`;
+  run("python3", "-B", "-c", script, town.url, town.token, folder);
+  const marks = { pdf: "%PDF", "factur-x": "factur-x.xml", ubl: "<Invoice", cii: "<rsm:CrossIndustryInvoice" };
+  for (const [format, mark] of Object.entries(marks)) {
+    const answer = await town.fetch(`/v1/customers/acme/bills/acme-0001/print?format=${format}`);
+    const bytes = Buffer.from(await answer.arrayBuffer());
+    assert.ok(bytes.includes(mark) && bytes.equals(readFileSync(`${folder}/${format}`)), format);
+  }
+});
 
 test("a move of house changes no bill that is issued", async () => {
   const before = await printed("acme-0003");

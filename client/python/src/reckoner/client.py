@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from decimal import Decimal
 from pathlib import Path
+from typing import Literal
 from urllib.parse import quote, urlencode
 
 from ._api import AllowanceRow, Api, BillDetail, BillSummary, UsageWindow
@@ -140,7 +141,7 @@ class Reckoner:
                 _running.add(self)
             return self._buffer
 
-    def _call(self, verb, template, path, query, body=None, kind="application/json"):
+    def _call(self, verb, template, path, query, body=None, kind="application/json", accept=None):
         target = template.format(**{name: quote(spell(value), safe="") for name, value in path.items()})
         query = {name: spell(own) if isinstance(own, bool) else own for name, own in encode(query).items()}
         target += "?" * bool(query) + urlencode(query, doseq=True)
@@ -149,6 +150,8 @@ class Reckoner:
         elif body is not None:
             body = "\n".join(json.dumps(encode(own), ensure_ascii=False) for own in (body if isinstance(body, list) else [body]))
         headers = {} if body is None else {"content-type": kind}
+        if accept:
+            headers["accept"] = accept
         # A layout that is asked for twice would be carried out twice, unless the request has a name.
         if template.endswith("/layout") and '"id"' not in body:
             headers["idempotency-key"] = uuid.uuid4().hex
@@ -209,6 +212,23 @@ class Customer:
             page = self._api.bills_list(self.id, page_token=token)
             bills, token = bills + page.bills, page.next_page_token
         return bills
+
+    def invoice_pdf(self, number: str, *, factur_x: bool = False) -> bytes:
+        """Return an invoice or credit note as a PDF. It includes Factur-X data if the payer gets e-invoices.
+
+        With `factur_x=True`, the call fails instead of returning a PDF without that data.
+        """
+        return self._print(number, "factur-x" if factur_x else "pdf", "application/pdf")
+
+    def invoice_xml(self, number: str, syntax: Literal["ubl", "cii"] = "ubl") -> bytes:
+        """Return an invoice or credit note as an EN 16931 e-invoice."""
+        if syntax not in ("ubl", "cii"):
+            raise ValueError(f'syntax must be "ubl" or "cii", not {syntax!r}')
+        return self._print(number, syntax, "application/xml")
+
+    def _print(self, number: str, format: str, media_type: str) -> bytes:
+        template, path = "/v1/customers/{customer}/bills/{number}/print", {"customer": self.id, "number": number}
+        return self._api._call("GET", template, path, {"format": format}, accept=media_type)
 
 
 class _InThreads:

@@ -64,13 +64,18 @@ class Transport:
 
     @no_fork()
     def once(self, verb: str, path: str, body: bytes | None, headers: dict, timeout: float = 60):
-        """Status, JSON and `retry-after` of one try. Where nobody answers the status is 503."""
+        """Status, JSON and `retry-after` of one try. Where nobody answers the status is 503.
+
+        A file of the type that the header `accept` names is returned as bytes.
+        """
         url = self._urls[self._turn % len(self._urls)]
         headers = {**headers, "authorization": f"Bearer {self._token}", "accept-encoding": "gzip"}
         try:
             limits = urllib3.Timeout(connect=3, read=timeout)
             answer = self._pool(url).urlopen(verb, url.path.rstrip("/") + path, body, headers, retries=False, timeout=limits)
             status, retry_after = answer.status, answer.headers.get("retry-after")
+            if status == 200 and "accept" in headers and answer.headers.get("content-type") == headers["accept"]:
+                return status, answer.data, retry_after
             data = json.loads(answer.data) if "json" in answer.headers.get("content-type", "") else None
         except (urllib3.exceptions.HTTPError, OSError, ValueError, IndexError) as error:
             status, retry_after, data = 503, None, {"reason": "UNAVAILABLE", "detail": f"{url.netloc}: {error}"}
@@ -80,7 +85,7 @@ class Transport:
         self._turn += status >= 500
         return status, data, retry_after
 
-    def call(self, verb: str, path: str, body: bytes | None, headers: dict, patience: float) -> dict:
+    def call(self, verb: str, path: str, body: bytes | None, headers: dict, patience: float) -> dict | bytes:
         """The answer, tried again for so many seconds."""
         deadline = time.monotonic() + patience
         for tries in range(2**62):

@@ -1,6 +1,6 @@
 // What the console and a customer's own page both show of one customer: its open months, what is left, and its bills.
 import { useState } from "preact/hooks";
-import { call, print, type Schemas } from "../api";
+import { call, download, print, type Schemas } from "../api";
 import { link, useLoad } from "../hooks";
 import { groups, money, monthName, number, rounded, sum } from "../numbers";
 import { Action, Bar, Card, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
@@ -82,6 +82,14 @@ export function BillList({ customer }: { customer: string }) {
                   name: "Invoice",
                   as: "number",
                   cell: (bill) => bill.number && <Action label="Print" action={() => print(customer, bill.number)} />,
+                },
+                {
+                  name: "Download",
+                  as: "number",
+                  cell: ({ number }) =>
+                    number && (
+                      <Action label="PDF" action={() => download("Bills.Print", { customer, number, format: "pdf" })} />
+                    ),
                 },
               ]}
             />

@@ -70,6 +70,8 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
   const actions = bill && (
     <>
       <Action label="Print" action={() => print(customer, number)} />
+      <Action label="PDF" action={() => download("Bills.Print", { customer, number, format: "pdf" })} />
+      <Action label="UBL" action={() => download("Bills.Print", { customer, number, format: "ubl" })} />
       <Action label="CSV" action={() => download("Bills.Print", { customer, number, format: "csv" })} />
       {may("Bills.Refund") && exact(left) > 0n && <Refund bill={bill} left={left} onClose={state.reload} />}
     </>

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -14,6 +14,7 @@ const FILES: [&str; 15] = [
     "reports.proto",
     "bills.proto",
     "invoices.proto",
+    "numbers.proto",
     "summaries.proto",
     "catalogue.proto",
     "documents.proto",

@@ -5,6 +5,7 @@ mod access;
 mod ask;
 mod calls;
 mod events;
+mod numbers;
 mod payments;
 mod reports;
 

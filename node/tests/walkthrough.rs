@@ -43,6 +43,11 @@ fn a_bill_is_printed_and_exported() {
 }
 
 #[test]
+fn invoices_are_numbered_in_one_series() {
+    check_page("docs/bills/numbers.md", Comparison::Lines);
+}
+
+#[test]
 fn a_bill_is_paid_by_card() {
     check_page("docs/payments/first-payment.md", Comparison::Lines);
 }

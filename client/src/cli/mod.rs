@@ -40,7 +40,7 @@ mod receivables;
 
 pub use admin::{access, backup, checks, cluster, nodes, shards};
 pub use customers::{accounts, catalogue, diff, documents, import, schema, subscriptions};
-pub use invoicing::{against, bill_table, bills, close, export, printed, simulate, verify};
+pub use invoicing::{against, bill_table, bills, close, export, numbers, printed, simulate, verify};
 pub use metering::{consume, push, push_arguments, usage};
 pub use receivables::{bank, endpoints, events, instruments, journal, payer_books, payments, signals, work};
 
@@ -169,6 +169,9 @@ pub enum Command {
     /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
+    /// List and look up invoice numbers, and resume numbering after a restore
+    #[command(subcommand)]
+    Numbers(numbers::NumbersCommand),
     /// Export a billing cycle's bills as FOCUS (FinOps) datasets, CSV or Parquet tables, or an accounting journal
     Export(export::ExportArguments),
     /// List, import and move customers and their accounts
@@ -266,6 +269,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Diff(files) => diff::run(&files, globals, &out).await,
         Command::Schema(arguments) => schema::run(&arguments, &out),
         Command::Usage(command) => usage::run(command, globals, &out).await,
+        Command::Numbers(command) => numbers::run(command, globals, &out).await,
         Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,
         Command::Export(arguments) => export::run(&arguments, globals, &out).await,

@@ -34,6 +34,9 @@ as_json! {
     ImportStatementReply: known entries;
     BankEntry: id day amount currency text state placed;
     JournalPosting: account amount currency;
+    NumberSeriesReply: paused series;
+    NumberSeries: pattern first next bills gaps;
+    NumberGap: first last count;
     EndpointsReply: endpoints;
     WatchesReply: watches;
     UsageWatch: name kind meter amount cycle percent;

@@ -1,7 +1,7 @@
 //! Which earlier bills a bill changes. A credit note has to name them (Directive 2006/112/EC, article 219), on paper
 //! and in exports alike. Reading those bills is up to `fetch`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Period};
@@ -19,6 +19,8 @@ pub(super) struct AmendmentSearch<'i> {
     found: Vec<String>,
     /// Of a correction: the bill of its cycle's close, or else the last that is neither a correction nor a refund.
     regular: Option<String>,
+    /// The invoice numbers of the bill and of the earlier bills seen so far, by id.
+    invoice_numbers: BTreeMap<String, String>,
 }
 
 impl<'i> AmendmentSearch<'i> {
@@ -26,7 +28,7 @@ impl<'i> AmendmentSearch<'i> {
         let lines = &invoice.body.lines;
         let is_open = |line: &&Line| returned_period(line).is_some() && !lines.iter().any(|own| charges(own, line));
         let (returned, found) = (lines.iter().filter(is_open).collect(), Vec::from_iter(invoice.refunded()));
-        AmendmentSearch { invoice, returned, found, regular: None }
+        AmendmentSearch { invoice, returned, found, regular: None, invoice_numbers: invoice.invoice_numbers.clone() }
     }
 
     /// Whether the bills of a cycle can add anything. No fee is charged before the cycle in which its period begins.
@@ -47,6 +49,8 @@ impl<'i> AmendmentSearch<'i> {
 
         // Days belong to the latest bill that charged them, and usage to every bill that has its series.
         for bill in earlier {
+            self.invoice_numbers
+                .extend(bill.invoice_numbers.get(&bill.number).map(|own| (bill.number.clone(), own.clone())));
             let (open, is_corrected) = (self.returned.len(), self.corrects(bill.body.cycle));
             self.returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
             let has_usage = is_corrected && bill.body.items.iter().any(|item| used.contains(&item.series));
@@ -60,12 +64,12 @@ impl<'i> AmendmentSearch<'i> {
         }
     }
 
-    pub fn finish(self) -> AmendedBills {
+    pub fn finish(self) -> (AmendedBills, BTreeMap<String, String>) {
         let original = self.found.iter().min_by_key(|own| order(own)).or(self.regular.as_ref()).cloned();
         let mut all: Vec<String> = self.found.into_iter().chain(self.regular).collect();
         all.sort_by(|one, other| order(one).cmp(&order(other)));
         all.dedup();
-        AmendedBills { all, original }
+        (AmendedBills { all, original }, self.invoice_numbers)
     }
 
     fn corrects(&self, cycle: CycleId) -> bool {

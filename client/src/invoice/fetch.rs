@@ -33,32 +33,34 @@ impl InvoiceReader {
         InvoiceReader { client, offload, sellers: Mutex::default() }
     }
 
-    /// A customer's bill of that number.
+    /// A customer's bill with this id or invoice number.
     pub async fn one(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
         let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
         let found = self.all(customer, request).await?.pop();
         let mut invoice = found.ok_or_else(|| {
             Error::invalid(format!("'{customer}' has no bill {number}; list the customer's bills to find the number"))
         })?;
-        invoice.amends = self.amended_by(customer, &invoice, None).await?;
+        (invoice.amends, invoice.invoice_numbers) = self.amended_by(customer, &invoice, None).await?;
         Ok(invoice)
     }
 
     /// Tells each of a customer's bills of one cycle which earlier ones it changes. They have to be all of that cycle.
     pub async fn find_amended(&self, customer: &AccountId, invoices: &mut [Invoice]) -> Result<(), Error> {
         for at in 0..invoices.len() {
-            invoices[at].amends = self.amended_by(customer, &invoices[at], Some(invoices)).await?;
+            (invoices[at].amends, invoices[at].invoice_numbers) =
+                self.amended_by(customer, &invoices[at], Some(invoices)).await?;
         }
         Ok(())
     }
 
-    /// Most bills change none, and cost no call.
+    /// Most bills change none, and cost no call. Also returns the invoice numbers of the bill and of those that it
+    /// changes.
     async fn amended_by(
         &self,
         customer: &AccountId,
         invoice: &Invoice,
         of_its_cycle: Option<&[Invoice]>,
-    ) -> Result<AmendedBills, Error> {
+    ) -> Result<(AmendedBills, BTreeMap<String, String>), Error> {
         let (mut search, body) = (AmendmentSearch::of(invoice), &invoice.body);
         let read = |cycle: CycleId| {
             let (payer, cycle) = (body.payer.to_string(), cycle.to_string());
@@ -100,6 +102,7 @@ impl InvoiceReader {
             if let Some(number) = invoice.refunded() {
                 let request = ShowBillsRequest { number, cycle: invoice.body.cycle.to_string(), ..Default::default() };
                 invoice.refunds = self.alone(customer, request).await?.pop().map(Box::new);
+                invoice.invoice_numbers.extend(invoice.refunds.iter().flat_map(|own| own.invoice_numbers.clone()));
             }
         }
         Ok(invoices)
@@ -133,6 +136,7 @@ impl InvoiceReader {
             for bill in bills {
                 let body = body_of(&bill)?;
                 let contract = body.contract.as_ref().map(|own| contract(&texts, own.hash, &mut contracts));
+                let numbered = (!bill.invoice_number.is_empty()).then(|| (bill.number.clone(), bill.invoice_number));
                 invoices.push(Invoice {
                     issued_at: Timestamp(bill.issued_at_ns.unwrap_or_default()),
                     hash: hex(&bill.body_hash),
@@ -144,7 +148,7 @@ impl InvoiceReader {
                     seller: Arc::default(),
                     refunds: None,
                     amends: AmendedBills::default(),
-                    invoice_numbers: BTreeMap::new(),
+                    invoice_numbers: numbered.into_iter().collect(),
                 });
             }
             Ok(invoices)

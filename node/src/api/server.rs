@@ -24,6 +24,7 @@ use super::customers::documents;
 use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
 use super::invoicing::invoices;
+use super::invoicing::numbers;
 use super::metering::usage;
 use super::pages;
 use super::receivables::events;
@@ -155,6 +156,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::documents::service(documents::DocumentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
+        rpc::numbers::service(numbers::NumbersService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 33] = [
+const TABLE: [(&str, Confinement, &str); 36] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -49,6 +49,9 @@ const TABLE: [(&str, Confinement, &str); 33] = [
         "Documents.Apply Documents.ApplyText Documents.SignUp Documents.Import Documents.MoveAccount Documents.Job",
     ),
     ("B", Closed, "Bills.CloseAll Documents.PutCatalogue Documents.Effect Reports.TotalEffect Reports.EffectPart"),
+    ("RBOA", Closed, "Numbers.ListSeries"),
+    ("RBA", Closed, "Numbers.Find"),
+    ("BO", Closed, "Numbers.Resume"),
     ("BOA", Closed, "Documents.ListJobs"),
     ("OA", Closed, "Cluster.Status"),
     ("O", Closed, "Cluster.SetNode Cluster.BalanceLeaders Cluster.SetLayout Cluster.CheckShards"),

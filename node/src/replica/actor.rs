@@ -105,6 +105,7 @@ pub struct DueNow {
     pub machine: u32,
     /// When the retention period began for the run of record ids that expires first.
     pub ids_retained_from: Option<Timestamp>,
+    pub may_need_numbers: bool,
 }
 
 /// A view with the place in the log that it contains.
@@ -440,7 +441,8 @@ impl ActorState {
         let thresholds = if with_thresholds { state.thresholds(now) } else { Vec::new() };
         let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
         let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
-        DueNow { due, plain, thresholds, levels, machine: state.machine(), ids_retained_from }
+        let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
+        DueNow { due, plain, thresholds, levels, machine, ids_retained_from, may_need_numbers }
     }
 
     fn read(&mut self, slots: Option<&[Slot]>) -> Read {

@@ -5,6 +5,7 @@ pub mod context;
 pub mod directory;
 pub mod epochs;
 pub mod identity_check;
+pub(crate) mod numbers;
 pub mod recall;
 pub mod roster;
 pub mod rows;

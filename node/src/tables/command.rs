@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
+use reckoner_shard::machine::numbering::register::Reservations;
 
 use super::access_rows::{AccessChange, AccessTables};
+use super::numbering::ResumeNumbering;
 
 /// Steps that are carried out together: enough to fill a flush of the log, few enough for one node's connections.
 pub const WAVE_MAX: usize = 128;
@@ -315,6 +317,9 @@ pub struct Tables {
     /// A [`super::commerce::CommerceState`].
     #[prost(bytes = "bytes", tag = "18")]
     pub commerce: Bytes,
+    /// A [`super::numbering::NumberingState`].
+    #[prost(bytes = "bytes", tag = "19")]
+    pub numbering: Bytes,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -543,12 +548,16 @@ pub enum Command {
     /// A [`super::commerce::CommerceChange`].
     #[prost(bytes, tag = "19")]
     Commerce(Bytes),
+    #[prost(message, tag = "20")]
+    ReserveNumbers(Reservations),
+    #[prost(message, tag = "21")]
+    ResumeNumbering(ResumeNumbering),
 }
 
 /// One entry of the meta group's log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
     pub command: Option<Command>,
 }
 
@@ -572,6 +581,9 @@ pub struct Outcome {
     /// Number of the newest entry of the audit log.
     #[prost(uint64, tag = "6")]
     pub audit_entry: u64,
+    /// The invoice numbers that were reserved.
+    #[prost(message, optional, tag = "7")]
+    pub numbers: Option<Reservations>,
 }
 
 /// The bytes of an entry.

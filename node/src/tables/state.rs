@@ -14,6 +14,7 @@ use super::command::{
     OpenJob, Outcome, PlaceReplicas, RangeRow, Register, ReplicasRow, SetNode, StepState, Tables,
 };
 use super::commerce::CommerceState;
+use super::numbering::NumberingState;
 
 /// Number of slots; fixed for good.
 pub const SLOTS: u32 = 4096;
@@ -42,6 +43,7 @@ pub struct MetaState {
     pub(super) jobs: Vec<Arc<JobRow>>,
     pub(super) access: AccessState,
     pub(super) commerce: Arc<CommerceState>,
+    pub(super) numbering: Arc<NumberingState>,
 }
 
 impl MetaState {
@@ -52,13 +54,14 @@ impl MetaState {
         let jobs = tables.jobs.drain(..).map(Arc::new).collect();
         let access = AccessState::of_tables(tables.access.take().unwrap_or_default());
         let commerce = Arc::new(CommerceState::decode(&std::mem::take(&mut tables.commerce))?);
-        Ok(Self { tables, jobs, access, commerce })
+        let numbering = Arc::new(NumberingState::decode(&std::mem::take(&mut tables.numbering))?);
+        Ok(Self { tables, jobs, access, commerce, numbering })
     }
 
     /// All tables; equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        Tables { access: Some(self.access.tables(0)), commerce: self.commerce.encode().into(), ..self.with_jobs() }
-            .encode_to_vec()
+        let (commerce, numbering) = (self.commerce.encode().into(), self.numbering.encode().into());
+        Tables { access: Some(self.access.tables(0)), commerce, numbering, ..self.with_jobs() }.encode_to_vec()
     }
 
     fn with_jobs(&self) -> Tables {
@@ -88,6 +91,8 @@ impl MetaState {
             Command::Retire(retire) => self.retire(&retire),
             Command::Recover(recover) => self.recover(recover),
             Command::Seen(seen) => self.see(seen),
+            Command::ReserveNumbers(requests) => self.reserve_numbers(requests),
+            Command::ResumeNumbering(resume) => self.resume_numbering(&resume),
             Command::Commerce(change) => {
                 let change = serde_json::from_slice(&change)
                     .map_err(|error| format!("a metadata log entry cannot be read: {error}"))?;

@@ -11,6 +11,7 @@ use super::access::AccessState;
 use super::access_rows::{AccessTables, Change};
 use super::command::{CatalogueRow, FormerRow, NodeRow, NodeState, Outcome, RangeRow, Recover, ReplicasRow, Tables};
 use super::commerce::CommerceState;
+use super::numbering::NumberingState;
 use super::state::{MetaState, unchanged};
 use reckoner_shard::base::time::Timestamp;
 
@@ -67,7 +68,8 @@ impl MetaState {
         let entry = format!(r#""call":"restore","about":{{"from":"{from:032x}","cluster":"{cluster:032x}"}}"#);
         access.apply(Change::Audit(entry)).expect("an entry is never refused");
         let commerce = CommerceState::decode(&backup.commerce).unwrap_or_default().restored(at).into();
-        (MetaState { tables, jobs: Vec::new(), access, commerce }, node)
+        let numbering = NumberingState::decode(&backup.numbering).unwrap_or_default().into();
+        (MetaState { tables, jobs: Vec::new(), access, commerce, numbering }, node)
     }
 
     /// What became of `cluster`, where it is an older identity of this one.

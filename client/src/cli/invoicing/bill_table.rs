@@ -34,6 +34,9 @@ pub struct Envelope {
     /// Empty before it is issued.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub number: String,
+    /// From the issuer's series. Empty if the bill has none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub invoice_number: String,
     /// estimate, closed, issued or simulated.
     pub status: String,
     /// Of an issued bill: anniversary, interim, correction, purchase, shortfall or refund; of an estimate only
@@ -55,6 +58,7 @@ impl Envelope {
     pub fn of(bill: &proto::Bill) -> Envelope {
         Envelope {
             number: bill.number.clone(),
+            invoice_number: bill.invoice_number.clone(),
             status: bill.status.clone(),
             kind: bill.kind.clone(),
             issued_at: bill.issued_at_ns.map(|ns| Timestamp(ns).to_string()),
@@ -69,6 +73,10 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
         (_, "") => String::new(),
         ("" | "anniversary", number) => format!(" {number}"),
         (kind, number) => format!(" {kind} {number}"),
+    };
+    let number = match envelope.invoice_number.as_str() {
+        "" => number,
+        own => format!("{number} (no. {own})"),
     };
     if let Some(refund) = &body.refund {
         return format!(

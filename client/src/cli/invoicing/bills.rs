@@ -248,7 +248,7 @@ async fn show(arguments: &ShowArguments, client: &Client, out: &Out) -> Result<E
     Ok(Exit::Ok)
 }
 
-fn show_bills(bills: &[proto::Bill], by: By, out: &Out) -> Result<(), Error> {
+pub(super) fn show_bills(bills: &[proto::Bill], by: By, out: &Out) -> Result<(), Error> {
     let bodies: Result<Vec<(BillBody, Envelope)>, Error> =
         bills.iter().map(|bill| Ok((body_of(bill)?, Envelope::of(bill)))).collect();
     let bodies = bodies?;

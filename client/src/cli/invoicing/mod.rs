@@ -7,6 +7,7 @@ pub mod close;
 pub mod cycle_report;
 pub mod export;
 mod invoice;
+pub mod numbers;
 mod payer;
 pub mod printed;
 pub mod simulate;

@@ -10,6 +10,8 @@ use crate::proto;
 #[derive(Serialize)]
 pub(super) struct SummaryRow {
     number: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    invoice_number: String,
     customer: String,
     payer: String,
     currency: String,
@@ -27,6 +29,7 @@ pub(super) struct SummaryRow {
 pub(in crate::cli) fn summary(bill: &proto::BillSummary) -> SummaryRow {
     SummaryRow {
         number: bill.number.clone(),
+        invoice_number: bill.invoice_number.clone(),
         customer: bill.customer.clone(),
         payer: bill.payer.clone(),
         currency: bill.currency.clone(),
@@ -41,9 +44,10 @@ pub(in crate::cli) fn summary(bill: &proto::BillSummary) -> SummaryRow {
 }
 
 pub(super) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
+    let has_invoice_numbers = bills.iter().any(|bill| !bill.invoice_number.is_empty());
     let rows = bills.iter().map(|bill| {
         let row = summary(bill);
-        vec![
+        let mut cells = vec![
             row.number,
             row.payer,
             row.cycle,
@@ -53,8 +57,11 @@ pub(super) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
             row.currency,
             row.lines.to_string(),
             bill.issued_at_ns.map(|ns| Timestamp(ns).date().to_string()).unwrap_or_default(),
-        ]
+        ];
+        cells.extend(has_invoice_numbers.then_some(row.invoice_number));
+        cells
     });
-    let header = ["number", "payer", "cycle", "kind", "status", "payable", "", "lines", "issued"];
+    let mut header = vec!["number", "payer", "cycle", "kind", "status", "payable", "", "lines", "issued"];
+    header.extend(has_invoice_numbers.then_some("invoice"));
     out.table(&header, &[5, 7], rows.collect());
 }

@@ -77,6 +77,7 @@ pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupRep
         busy: busy(&state).unwrap_or_default(),
         mark: Bytes::copy_from_slice(&state.mark()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        numbering: state.numbering().encode().into(),
         commerce: state.commerce().encode().into(),
         access: state.access().tables(state.access().entries().saturating_sub(1)).encode_to_vec().into(),
     })

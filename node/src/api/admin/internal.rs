@@ -29,8 +29,9 @@ use crate::base::internal::{
     CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
     DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
     FoldedRequest, HealthReply, HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, MembersReply,
-    MembersRequest, PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart,
-    RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
+    MembersRequest, NumbersReply, NumbersRequest, PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply,
+    ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply,
+    TransferLeadershipRequest,
 };
 use crate::drive::moves::rebalancer;
 use crate::peers::{blobs, calls, contents};
@@ -40,7 +41,7 @@ use crate::replica::{payment_recall, plain_folds};
 use crate::routing::context::Context;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
-use crate::routing::{directory, epochs, identity_check};
+use crate::routing::{directory, epochs, identity_check, numbers};
 use crate::tables::access_rows::AccessChange;
 use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
 use crate::tables::commerce::CommerceChange;
@@ -99,6 +100,8 @@ fn is_for_any_node(command: &MetaCommand) -> bool {
             | ConfirmVoters(_)
             | Decide(_)
             | Finished(_)
+            | MetaCommand::ReserveNumbers(_)
+            | MetaCommand::ResumeNumbering(_)
     )
 }
 
@@ -252,6 +255,10 @@ impl Internal for InternalService {
         let accounts = accounts_in(&accounts)?;
         let found = directory::here(&self.0, ShardId(shard), &accounts, fresh).await?;
         Ok(Response::new(MembersReply { accounts: found.into_iter().map(directory::members_out).collect() }))
+    }
+
+    async fn numbers(&self, request: Request<NumbersRequest>) -> Result<Response<NumbersReply>, Status> {
+        Ok(Response::new(numbers::here(&self.0, request.into_inner()).await?))
     }
 
     async fn roots(&self, request: Request<RootsRequest>) -> Result<Response<RootsPart>, Status> {

@@ -12,6 +12,7 @@ use reckoner_shard::machine::limits::Limit;
 
 use super::health;
 use super::survey::{STATES, Survey, Surveys};
+use crate::api::invoicing::numbers;
 use crate::base::counts::register;
 use crate::base::memory::Allocator;
 use crate::base::{memory, process};
@@ -143,6 +144,11 @@ fn cluster(page: &mut Page, context: &Context) {
         "reckoner_provider_problems",
         "Payment provider records that need manual action",
         commerce.book_problems.len() as f64,
+    );
+    set(
+        "reckoner_numbering_paused",
+        "1 if invoice numbering is paused after a restore",
+        number(numbers::is_blocking(context)),
     );
     set("reckoner_endpoints", "Registered webhook endpoints", commerce.endpoints.len() as f64);
     set("reckoner_endpoints_max", "Maximum number of webhook endpoints", ENDPOINTS_MAX as f64);

@@ -18,12 +18,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::numbers;
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::PlainSlot;
 use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, enough};
 use crate::routing::context::Context;
 use crate::routing::roster::{self, CycleStage, Part, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
+use crate::tables::numbering::PAUSED;
 
 /// How often a bill run says how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,7 +40,7 @@ const EARLY_REST_A_ROW: Duration = Duration::from_micros(250);
 /// Cuts of one entry.
 const CUTS_MAX: usize = 256;
 
-/// A bill run that a full disk holds up for so long ends with that word.
+/// A bill run that a full disk or paused numbering holds up for so long ends with that word.
 const HINDERED_MAX: Duration = Duration::from_secs(10);
 
 /// Hierarchies that are named as left; more would hide the numbers.
@@ -87,6 +89,7 @@ impl BillRun {
                 RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: !lists, ..Default::default() };
             let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
             let hindered = self.context.disks.hinders_bills(self.context.node, &self.context.voters());
+            let hindered = hindered.or_else(|| numbers::is_blocking(&self.context).then(|| PAUSED.to_owned()));
             if lists {
                 exceptions = self.of_exceptions(&parts, hindered.as_deref());
                 listed_at = Some(begun);

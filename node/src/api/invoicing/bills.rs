@@ -28,8 +28,8 @@ use super::bill_run;
 use super::close;
 use super::explain;
 use super::issued::{
-    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
-    page, pro_forma, summary,
+    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, id_of, issued_out, lost_cycle, number_of,
+    of_cycle, page, pro_forma, summary,
 };
 use super::overview;
 use super::papers;
@@ -134,9 +134,10 @@ impl Bills for BillsService {
             return Err(ApiError::invalid("specify a cycle or a bill number").into());
         }
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        let id = id_of(&self.0, &read.view, &root, request.number.clone()).await.map_err(ApiError::from)?;
         let wanted = |bill: &IssuedBillRow| {
             (request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer)
-                && (request.number.is_empty() || number_of(&bill.envelope) == request.number)
+                && (id.is_empty() || number_of(&bill.envelope) == id)
         };
         let found = match cycle {
             Some(cycle) => of_cycle(&self.0, &read.view, &root, cycle).await,

@@ -66,13 +66,43 @@ pub fn cycles_of(view: &View, root: &AccountId) -> Result<Vec<CycleId>, Refusal>
     Ok((cycles.first.ordinal()..=cycles.open.ordinal() + 1).rev().filter_map(CycleId::from_ordinal).collect())
 }
 
-/// The bill of that number. A month that cannot be read hides no bill of another.
+/// The id of the customer's bill with this invoice number. Any other name is returned as it is.
+pub async fn id_of(context: &Arc<Context>, view: &View, root: &AccountId, name: String) -> Result<String, Refusal> {
+    Ok(by_invoice_number(context, view, root, &name).await?.map_or(name, |bill| number_of(&bill.envelope)))
+}
+
+/// A name that is also the id of one of the customer's bills means that bill, so it finds none here.
+async fn by_invoice_number(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    name: &str,
+) -> Result<Option<IssuedBillRow>, Refusal> {
+    let Some(cycle) = view.slot(slot_of(root.as_str())).and_then(|data| data.numbers.cycle_of(name)) else {
+        return Ok(None);
+    };
+    let cycles = view.cycles(root)?;
+    let id = name.rsplit_once('-').and_then(|(payer, position)| AccountId::new(payer).ok().zip(position.parse().ok()));
+    let is_id = id.is_some_and(|(payer, position)| {
+        bill_number(&payer, position) == name && cycles.chains.get(&payer).is_some_and(|own| position <= own.count)
+    });
+    if is_id {
+        return Ok(None);
+    }
+    let bills = of_cycle(context, view, root, cycle).await?;
+    Ok(bills.into_iter().find(|bill| bill.envelope.invoice_number.as_deref() == Some(name)))
+}
+
+/// The bill with this id or invoice number. A month that cannot be read hides no bill of another.
 pub async fn by_number(
     context: &Arc<Context>,
     view: &View,
     root: &AccountId,
     number: &str,
 ) -> Result<IssuedBillRow, Refusal> {
+    if let Some(bill) = by_invoice_number(context, view, root, number).await? {
+        return Ok(bill);
+    }
     let mut refusal = Refusal::new(
         Reason::NotFound,
         format!("customer '{root}' has no bill {number}; list the customer's bills to find the number"),
@@ -204,6 +234,7 @@ pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill
     let first = envelope.previous == [0; 32];
     Bill {
         number: number_of(envelope),
+        invoice_number: envelope.invoice_number.as_deref().unwrap_or_default().to_owned(),
         status: "issued".to_owned(),
         kind: bill.kind.name().to_owned(),
         issued_at_ns: Some(envelope.issued_at.0),
@@ -233,6 +264,7 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
     };
     Ok(BillSummary {
         number: number_of(&bill.envelope),
+        invoice_number: bill.envelope.invoice_number.as_deref().unwrap_or_default().to_owned(),
         customer: root.to_string(),
         payer: bill.envelope.payer.to_string(),
         currency: bill.envelope.currency.to_string(),

@@ -7,5 +7,6 @@ mod close;
 mod explain;
 pub(super) mod invoices;
 pub mod issued;
+pub(super) mod numbers;
 pub(super) mod overview;
 pub(super) mod papers;

@@ -2,6 +2,7 @@
 
 mod bank_files;
 pub(super) mod books_wire;
+mod cited_numbers;
 pub(super) mod events;
 mod intake;
 pub(super) mod payments;

@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::bank_files;
 use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
+use super::cited_numbers::with_bill_ids;
 use super::reconcile;
 use super::statements;
 use super::work;
@@ -51,6 +52,11 @@ impl PaymentsService {
         let read = shard_client::read(context, shard, Some(slot), Freshness::AtLeast(position.index)).await?;
         let payer = self.payers(caller, &read.view, &root, Some(&payer)).await?.pop();
         Ok(Response::new(PayerReply { verdict, payer }))
+    }
+
+    /// Ledger items as the books name them.
+    async fn items(&self, customer: &str, items: Vec<String>) -> Result<Vec<String>, ApiError> {
+        with_bill_ids(&self.0, customer, items_in(items)?).await
     }
 
     /// With the payments that have left memory.
@@ -133,13 +139,13 @@ impl Payments for PaymentsService {
             true => Reference::Link(name_in("reference", &own.reference)?),
             false => reference_in(&own.reference)?,
         };
-        let action = PayerAction::Pay { reference, items: items_in(own.items)? };
+        let action = PayerAction::Pay { reference, items: self.items(&own.customer, own.items).await? };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 
     async fn receive(&self, request: Request<ReceiveRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let (reference, items) = (reference_in(&own.reference)?, items_in(own.items)?);
+        let (reference, items) = (reference_in(&own.reference)?, self.items(&own.customer, own.items).await?);
         let amount = (needed("amount", &own.amount)?, optional("currency", &own.currency)?);
         let route = if own.bank { Route::Bank } else { Route::Hand };
         let action = PayerAction::Receive { reference, route, amount, items };
@@ -185,12 +191,14 @@ impl Payments for PaymentsService {
 
     async fn write_off(&self, request: Request<ItemsRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        self.change(&caller, (&own.customer, &own.payer), PayerAction::WriteOff { items: items_in(own.items)? }).await
+        let items = self.items(&own.customer, own.items).await?;
+        self.change(&caller, (&own.customer, &own.payer), PayerAction::WriteOff { items }).await
     }
 
     async fn uphold(&self, request: Request<ItemsRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        self.change(&caller, (&own.customer, &own.payer), PayerAction::Uphold { items: items_in(own.items)? }).await
+        let items = self.items(&own.customer, own.items).await?;
+        self.change(&caller, (&own.customer, &own.payer), PayerAction::Uphold { items }).await
     }
 
     async fn put_opening(&self, request: Request<PutOpeningRequest>) -> Reply<PayerReply> {
@@ -228,7 +236,8 @@ impl Payments for PaymentsService {
 
     async fn place_entry(&self, request: Request<PlaceEntryRequest>) -> Reply<BankEntry> {
         let mut request = request.into_inner();
-        (request.items, request.payments) = (items_in(request.items)?, items_in(request.payments)?);
+        request.items = self.items(&request.customer, request.items).await?;
+        request.payments = items_in(request.payments)?;
         Ok(Response::new(statements::place(&self.0, request).await?))
     }
 }

@@ -12,6 +12,7 @@ use reckoner_shard::books::ledger::{PaymentId, total};
 use reckoner_shard::books::payment::Route;
 
 use super::books_wire::payer_in;
+use super::cited_numbers::CitedNumbers;
 use crate::bank::camt::StatementEntry;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
@@ -30,6 +31,30 @@ pub type CitedBills = ((AccountId, AccountId), Vec<String>);
 
 /// Bills that were taken over, by the parts of their numbers.
 pub type OpeningsByNumber = BTreeMap<Vec<String>, Vec<Opening>>;
+
+/// The bills that an entry cites by invoice number, with those that it cites in other ways. An entry that cites two
+/// payers finds none, and one without an invoice number finds what `otherwise` does.
+pub fn bills_numbered(
+    entry: &StatementEntry,
+    (numbers, payers): (&CitedNumbers, &BTreeMap<String, AccountId>),
+    openings: &OpeningsByNumber,
+    otherwise: impl FnOnce() -> Option<CitedBills>,
+) -> Option<CitedBills> {
+    let (bills, rest) = numbers.in_entry(entry);
+    let Some(first) = bills.first() else { return otherwise() };
+    let (root, payer) = payer_in(&first.customer, &first.payer).ok()?;
+    let (ids, old) = (ids_cited(&rest, payers), openings_named(&rest, openings));
+    let others = ids.iter().map(|own| &own.0).chain(old.iter().map(|own| &own.payer));
+    if bills.iter().map(|own| &own.payer).chain(others).any(|own| *own != first.payer) {
+        return None;
+    }
+
+    let ids = bills.iter().map(|own| own.id.clone()).chain(ids.iter().map(|own| bill_number(&payer, own.1)));
+    let old = old.iter().filter(|own| own.currency == entry.currency).map(|own| own.name.clone());
+    let mut seen = BTreeSet::new();
+    let items = ids.chain(old).filter(|item| seen.insert(item.clone())).collect();
+    Some(((root, payer), items))
+}
 
 /// The bills that a transfer is for, ours or taken over. A text that may mean two payers finds none.
 pub fn bills_meant(
@@ -54,13 +79,19 @@ pub fn bills_meant(
     Some(((root, payer), items))
 }
 
-/// Our own bills that a text names, where they are of one payer.
-pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
+/// The payer and the position of each bill id in a text.
+fn ids_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Vec<(String, u64)> {
     let known = |(name, number): (String, u64)| {
         spellings(&name).into_iter().filter(|own| payers.contains_key(own)).map(move |own| (own, number))
     };
     let mut bills: Vec<(String, u64)> = bills_named(text).into_iter().flat_map(known).collect();
     bills.dedup();
+    bills
+}
+
+/// Our own bills that a text names, where they are of one payer.
+pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
+    let bills = ids_cited(text, payers);
     let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
     let payer = name.parse().ok()?;
     let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();

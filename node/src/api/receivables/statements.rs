@@ -20,6 +20,7 @@ use reckoner_shard::placement::slot_of;
 
 use super::bank_files;
 use super::books_wire::{needed, payer_in};
+use super::cited_numbers::CitedNumbers;
 use super::intake;
 use super::remittance::{self, CitedBills, OpeningsByNumber};
 use crate::bank::camt::{self, StatementEntry};
@@ -57,7 +58,8 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
 
     // Reversals come last, since what they take back may be in the same file.
     let payers = remittance::payers_named(context, &read).await?;
-    let decided = decide(context, &read, entries, &payers).await?.into_iter().zip(&read);
+    let numbers = CitedNumbers::find(context, &read).await?;
+    let decided = decide(context, &read, entries, (&numbers, &payers)).await?.into_iter().zip(&read);
     let (reversals, others): (Vec<_>, Vec<_>) = decided
         .partition(|(booking, own)| booking.entry.placement.is_none() && own.amount < 0 && own.return_code.is_some());
     let (mut bookings, sources): (Vec<PlacedEntry>, Vec<&StatementEntry>) = others.into_iter().unzip();
@@ -73,7 +75,9 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
             }
             _ => None,
         };
-        let found = match remittance::bills_cited(&own.text, &payers).or_else(of_transfer) {
+        let by_id = || remittance::bills_cited(&own.text, &payers);
+        let cited = remittance::bills_numbered(own, (&numbers, &payers), &OpeningsByNumber::new(), by_id);
+        let found = match cited.or_else(of_transfer) {
             Some(bills) => remittance::payment_reversed(context, (own, &entry.id), bills, &taken).await?,
             None => None,
         };
@@ -93,7 +97,7 @@ async fn decide(
     context: &Arc<Context>,
     read: &[StatementEntry],
     entries: Vec<BankEntry>,
-    payers: &BTreeMap<String, AccountId>,
+    (numbers, payers): (&CitedNumbers, &BTreeMap<String, AccountId>),
 ) -> Result<Vec<PlacedEntry>, ApiError> {
     let is_transfer = |own: &StatementEntry| own.amount > 0 && own.return_code.is_none();
     let mut openings = OpeningsByNumber::new();
@@ -107,12 +111,13 @@ async fn decide(
             Some((file, day)) => to_batch(context, &entry, &file, Some(day.to_string())).await?,
             None => None,
         };
+        let by_id = || remittance::bills_meant(&entry, &own.text, payers, &openings);
         bookings.push(match (own.end_to_end.as_deref().and_then(|id| id.parse().ok()), batch) {
             (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
             (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
             (None, None) if !is_transfer(own) => without_payer(entry, None),
-            (None, None) => match remittance::bills_meant(&entry, &own.text, payers, &openings) {
+            (None, None) => match remittance::bills_numbered(own, (numbers, payers), &openings, by_id) {
                 Some(bills) => to_payer(entry, bills),
                 None => without_payer(entry, None),
             },

@@ -20,6 +20,7 @@ use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
 use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
+use crate::api::invoicing::numbers;
 use crate::api::wire;
 use crate::bank::span::{self, KnownSpan};
 use crate::base::error::ApiError;
@@ -28,6 +29,7 @@ use crate::gate::caller::{self, Caller};
 use crate::peers::{calls, payment_pages};
 use crate::routing::context::Context;
 use crate::tables::commerce::{CommerceState, EndpointStatus};
+use crate::tables::numbering::PAUSED;
 
 /// An endpoint that has failed for so long is no longer being restarted or deployed.
 const LATE_AFTER: i64 = HOUR;
@@ -172,6 +174,7 @@ pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply,
     let list = move || {
         let mut reply = ListWorkReply::default();
         reply.tasks.extend(is_first.then(|| of_cluster(state.commerce())).into_iter().flatten());
+        reply.tasks.extend((is_first && numbers::is_blocking(&context)).then(|| task("numbering", "", PAUSED)));
         for slot in slots {
             reply.next_page_token = token_after(slot);
             let Some(data) = view.slot(slot) else { continue };

@@ -90,6 +90,7 @@ fn bills_of(
             body: month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?.into(),
             body_hash: bill.body_hash.to_vec().into(),
             number: bill_number(&bill.payer, bill.number),
+            invoice_number: bill.invoice_number.as_deref().unwrap_or_default().to_owned(),
             status: "issued".to_owned(),
             kind: bill.kind.name().to_owned(),
             issued_at_ns: Some(bill.issued_at.0),

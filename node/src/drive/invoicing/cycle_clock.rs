@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::agreement::{Agreement, PlainOutcome};
+use super::numbering::BillBatch;
 use super::thresholds;
 use crate::drive::admin::versions::Versions;
 use crate::drive::moves::levels;
@@ -217,26 +218,27 @@ impl CycleClock {
             // Refused steps would be refused again at once.
             (false, false) => LookResult::Nothing,
         };
-        Ok(of_steps.max(self.bill(&folded, self.folded_plain(&plain).await?).await?))
+        Ok(of_steps.max(self.bill(&folded, self.folded_plain(&plain).await?, found.may_need_numbers).await?))
     }
 
     /// Proposes commands; whether any was done.
     async fn propose(&self, commands: Vec<Command>) -> Result<bool, Error> {
+        Ok(self.propose_each(commands).await?.contains(&true))
+    }
+
+    /// Proposes commands, and returns for each whether it was done.
+    async fn propose_each(&self, commands: Vec<Command>) -> Result<Vec<bool>, Error> {
         let (outcomes, _) = self.shard.command(&commands).await?;
-        let mut is_done = false;
         for (command, outcome) in commands.iter().zip(&outcomes) {
-            match outcome {
-                CommandOutcome::Done(_) => is_done = true,
-                CommandOutcome::Refused(refusal) => {
-                    let name = format!("{command:?}").chars().take(COMMAND_WORDS).collect::<String>();
-                    tracing::warn!(
-                        shard = %self.shard.id(), command = name, %refusal,
-                        "a billing cycle step was rejected"
-                    );
-                }
+            if let CommandOutcome::Refused(refusal) = outcome {
+                let name = format!("{command:?}").chars().take(COMMAND_WORDS).collect::<String>();
+                tracing::warn!(
+                    shard = %self.shard.id(), command = name, %refusal,
+                    "a billing cycle step was rejected"
+                );
             }
         }
-        Ok(is_done)
+        Ok(outcomes.iter().map(|outcome| matches!(outcome, CommandOutcome::Done(_))).collect())
     }
 
     async fn genesis(&self) -> Result<LookResult, Error> {
@@ -253,48 +255,77 @@ impl CycleClock {
     }
 
     /// Proposes those of this leader's bills that a majority of voters agrees on.
-    async fn bill(&mut self, folded: &[Arc<FoldOutcome>], mut plain: Vec<PlainOutcome>) -> Result<LookResult, Error> {
-        let otherwise = if folded.is_empty() && plain.is_empty() { LookResult::Nothing } else { LookResult::Waiting };
+    async fn bill(
+        &mut self,
+        folded: &[Arc<FoldOutcome>],
+        mut plain: Vec<PlainOutcome>,
+        may_need_numbers: bool,
+    ) -> Result<LookResult, Error> {
+        let tasks = folded.len() + plain.len();
         let asked: Vec<&FoldOutcome> = folded.iter().map(Arc::as_ref).collect();
         let agreement = Agreement::ask(&self.context, &self.shard, &asked, &plain).await;
         let (agreed, others): (Vec<_>, Vec<_>) =
             folded.iter().partition(|own| agreement.is_reached(&DueBills::Hierarchy(own.task())));
         self.without_majority = others.iter().map(|own| own.billed.root.clone()).collect();
-
-        // Each entry takes what a majority agrees on, of hierarchies or of slots.
-        let mut is_done = false;
-        for part in entries(agreed.into_iter()) {
-            is_done |= self.record(billed_by_slot(&part), part.iter().map(|own| own.bills.len()).sum()).await?;
-            for BilledRoot { root, cycle, run, .. } in part {
-                self.due.billed(&DueBills::Hierarchy(FoldTask { root: root.clone(), cycle: *cycle, run: *run }));
-            }
-        }
         plain.retain(|own| agreement.is_reached(&own.task()));
         plain
             .iter_mut()
             .filter(|own| !agreement.covers_corrections(&own.task()))
             .for_each(PlainOutcome::drop_corrections);
+        let is_all_agreed = agreed.len() + plain.len() == tasks;
+
+        let mut batch = BillBatch { roots: agreed.into_iter().cloned().collect(), plain, ..BillBatch::default() };
+        if may_need_numbers {
+            batch = batch.with_numbers(&self.context, &self.shard).await?;
+        }
+        let BillBatch { roots, mut plain, mut preparation, obstacle } = batch;
+
+        // Each entry takes what a majority agrees on, of hierarchies or of slots.
+        let mut is_done = false;
+        for part in entries(roots.iter()) {
+            is_done |= self
+                .record(preparation.take(), billed_by_slot(&part), part.iter().map(|own| own.bills.len()).sum())
+                .await?;
+            for BilledRoot { root, cycle, run, .. } in part {
+                self.due.billed(&DueBills::Hierarchy(FoldTask { root: root.clone(), cycle: *cycle, run: *run }));
+            }
+        }
         while !plain.is_empty() {
             let slots = enough(plain.iter().map(PlainOutcome::size), PLAIN_ENTRY_BILLS);
             let tasks: Vec<DueBills> = plain[..slots].iter().map(PlainOutcome::task).collect();
             let bills = plain[..slots].iter().map(PlainOutcome::bill_count).sum();
-            is_done |= self.record(plain.drain(..slots).map(PlainOutcome::command).collect(), bills).await?;
+            is_done |= self
+                .record(preparation.take(), plain.drain(..slots).map(PlainOutcome::command).collect(), bills)
+                .await?;
             tasks.iter().for_each(|task| self.due.billed(task));
+        }
+        if let Some(command) = preparation {
+            is_done |= self.propose(vec![command]).await?;
         }
 
         let folds = self.shard.folds();
         let hindered = self.context.disks.hinders_bills(self.context.node, &self.shard.voters());
         self.due.show(self.shard.id(), |task| {
             let failure = if let DueBills::Hierarchy(task) = task { folds.result(task).flatten() } else { None };
-            let why = agreement.doubt(task).or(failure.and_then(Result::err)).or(hindered.clone());
+            let why = obstacle.clone().or(agreement.doubt(task)).or(failure.and_then(Result::err)).or(hindered.clone());
             why.unwrap_or_else(|| "this node is still computing the bills".to_owned())
         });
+
+        // A pause of numbering can last for days, so it is not polled as often as a fold.
+        let is_idle = tasks == 0 || is_all_agreed && obstacle.is_some();
+        let otherwise = if is_idle { LookResult::Nothing } else { LookResult::Waiting };
         Ok(if is_done { LookResult::Done } else { otherwise })
     }
 
-    /// Proposes commands that issue so many bills; whether they were taken.
-    async fn record(&self, commands: Vec<Command>, bills: usize) -> Result<bool, Error> {
-        let is_taken = self.propose(commands).await?;
+    /// Proposes commands that issue so many bills, in one entry with their preparation; whether they were taken.
+    async fn record(&self, preparation: Option<Command>, commands: Vec<Command>, bills: usize) -> Result<bool, Error> {
+        let from = usize::from(preparation.is_some());
+        let is_taken = self
+            .propose_each(preparation.into_iter().chain(commands).collect())
+            .await?
+            .into_iter()
+            .skip(from)
+            .any(|is_done| is_done);
         self.context.counts.bills.inc_by(if is_taken { bills as u64 } else { 0 });
         Ok(is_taken)
     }

@@ -2,4 +2,5 @@
 
 mod agreement;
 pub mod cycle_clock;
+mod numbering;
 pub(crate) mod thresholds;

@@ -11,8 +11,10 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use reckoner_client::files::zones::list_offsets;
 use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::bill::{BillBody, Source};
+use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::amendment::SubscriptionRequest;
 use reckoner_shard::machine::command::Command;
@@ -20,6 +22,7 @@ use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_tests::draw::words::{chance, one};
+use reckoner_tests::journal::{Journal, PREPAYMENTS, RECEIVABLE, TAX};
 use reckoner_tests::machine::{Machine, push_rows};
 use reckoner_tests::model::exact::{self, Exact, Total as _, exact};
 use reckoner_tests::model::plans::{Day, Subscriber, counted, fees};
@@ -67,6 +70,7 @@ fn live(seed: u64) -> Vec<String> {
     request(&mut machine, &hierarchy, &SubscriptionRequest::Start(read(&without_changes(&known[0]))));
 
     let (mut billed, mut fees_before, mut asked, mut days) = (Vec::new(), Exact::ZERO, 0, Vec::new());
+    let mut taxed = TaxedYear::new(seed);
     for (month, (subscription, bounds)) in (FIRST..).zip(known.iter().zip(starts.windows(2))) {
         for change in &list(subscription, "changes")[asked..] {
             request(&mut machine, &hierarchy, &SubscriptionRequest::Change("main".to_owned(), read(change)));
@@ -102,12 +106,70 @@ fn live(seed: u64) -> Vec<String> {
         let simulation = Simulation { catalogue, contract, hierarchy, records, cycle, billed: &billed, interim: false };
         let simulated = simulate(&simulation).unwrap_or_else(|error| panic!("seed {seed}: {error}")).bodies;
         assert_eq!(total(&simulated), total(&bills), "seed {seed}, {cycle}: as rows of a contract");
+        taxed.bill(&simulation, subscription);
         machine.close(root, cycle);
         billed.extend(bills);
         fees_before = due;
     }
     machine.replay();
+    taxed.credit_everything();
     cases(&days, starts[CYCLES as usize])
+}
+
+/// The same year with tax, funders and credit notes, in the exported journal.
+struct TaxedYear {
+    seed: u64,
+    rng: SmallRng,
+    clauses: Vec<Value>,
+    journal: Journal,
+}
+
+impl TaxedYear {
+    fn new(seed: u64) -> TaxedYear {
+        let mut rng = SmallRng::seed_from_u64(!seed);
+        let rates = json!([{ "name": "Reduced", "percent": "7", "scope": { "service": "api" } }, { "name": "VAT", "percent": "19" }]);
+        let exchange =
+            json!([{ "effective": "2027-10-01", "rate": "0.96" }, { "effective": "2028-02-01", "rate": "0.85" }]);
+        let mut clauses = vec![
+            json!({ "id": "coupon", "mechanism": "fixed_discount", "amount": "50", "lasting": true }),
+            json!({ "id": "promo", "mechanism": "credit", "amount": "70" }),
+            json!({ "id": "wallet", "mechanism": "prepayment", "amount": "300", "purchase": true }),
+            json!({ "id": "fx", "mechanism": "currency", "from": "USD", "to": "EUR", "rates": exchange }),
+        ];
+        clauses.retain(|_| chance(&mut rng, 40));
+        clauses.push(json!({ "id": "vat", "mechanism": "tax", "included": chance(&mut rng, 30), "rates": rates }));
+        TaxedYear { seed, rng, clauses, journal: Journal::default() }
+    }
+
+    fn bill(&mut self, untaxed: &Simulation<'_>, subscription: &Value) {
+        let contract: ContractDocument = read(&json!({
+            "kind": "Contract", "customer": "acme", "effective": cycle_id(FIRST), "subscriptions": [subscription],
+            "clauses": self.clauses,
+        }));
+        let simulation = Simulation { contract: Some(&contract), billed: &self.journal.documents, ..*untaxed };
+        let bills = simulate(&simulation).unwrap_or_else(|error| panic!("seed {}: {error:?}", self.seed)).bodies;
+        self.journal.book(&bills);
+        if !bills.is_empty() && chance(&mut self.rng, 30) {
+            self.journal.credit(self.journal.documents.len() - 1, Money(self.rng.random_range(1..150) * Money::ONE.0));
+        }
+    }
+
+    /// The customer gets back what it has paid, and no tax or prepayment remains.
+    fn credit_everything(mut self) {
+        for position in 0..self.journal.documents.len() {
+            if self.journal.documents[position].refund.is_none() {
+                self.journal.credit(position, ALL_THAT_IS_OPEN);
+            }
+        }
+
+        // A bill rounds its proration credits together, and a credit note counts each of them by itself.
+        let lines = self.journal.documents.iter().flat_map(|body| &body.lines);
+        let credits = lines.filter(|line| matches!(line.source, Source::Fee { .. }) && line.rate.is_none()).count();
+        for (account, cents) in [(RECEIVABLE, credits), (TAX, credits), (PREPAYMENTS, 0)] {
+            let left = self.journal.largest_balance(account);
+            assert!(left.0 <= cents as i128 * Money::ONE.0 / 100, "seed {}: {left} remain in {account}", self.seed);
+        }
+    }
 }
 
 fn request(machine: &mut Machine, hierarchy: &HierarchyDocument, request: &SubscriptionRequest) {

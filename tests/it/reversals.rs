@@ -1,8 +1,14 @@
 //! Reversals return each part of a charge to its funder, and the journal carries prepayments at their purchase value.
 //! All expected amounts are worked out beside them.
 
+use reckoner_client::export::dataset::Dataset;
+use reckoner_client::export::run::{Piece, render};
+use reckoner_client::export::table::{Cell, Row};
+use reckoner_client::invoice::issued::Invoice;
+use reckoner_shard::base::money::Money;
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_tests::journal::{Journal, PREPAYMENTS, RECEIVABLE, TAX};
+use reckoner_tests::journal::{Journal, PREPAYMENTS, RECEIVABLE, TAX, invoice, transaction};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -229,4 +235,61 @@ fn half_a_cent_of_a_prorated_tier_is_rounded_up() {
             json!([{ "id": "units", "model": "graduated", "prorate": "ladder", "tiers": tiers }]);
         assert_eq!(acme.bill(4, seats), payable);
     }
+}
+
+#[test]
+fn a_credit_note_that_a_switch_has_transferred_is_not_credited_again() {
+    // The new fee has another tax rate. In December it also ends within the cycle of the switch.
+    for month in [2, 12] {
+        let mut acme = Customer::new(&[vat("20", false)]);
+        acme.contract["subscriptions"] = upgrade_in_february();
+        acme.contract["subscriptions"][0]["changes"][0]["from"] = json!(format!("2025-{month:02}-01"));
+        acme.bill(1, 0);
+        acme.credit(0, "24");
+        acme.contract["clauses"][0] = vat("10", false);
+        acme.bill(month, 0);
+        acme.credit(0, "9999");
+        acme.credit(2, "9999");
+        assert_eq!([RECEIVABLE, TAX].map(|account| acme.journal.largest_balance(account)), [Money::ZERO; 2], "{month}");
+    }
+}
+
+/// Some cells of each row that a document has in a dataset.
+fn cells<const N: usize>(invoice: &Invoice, dataset: Dataset, columns: [&str; N]) -> Vec<[Cell; N]> {
+    let (_, Piece::Rows(rows)) = render(std::slice::from_ref(invoice), &[dataset]).unwrap().pieces.remove(0) else {
+        panic!("{dataset:?} is a table")
+    };
+    rows.iter().map(|row: &Row| columns.map(|column| row.get(column).unwrap().clone())).collect()
+}
+
+#[test]
+fn a_void_exports_the_negation_of_its_bill() {
+    let minimum = json!({ "id": "floor", "mechanism": "minimum", "amount": "80.005" });
+    let mut acme = Customer::new(&[wallet("50"), minimum, vat("19", true), euros()]);
+    acme.bill(1, 33);
+    acme.credit(0, "1");
+    let [bill, note] = &acme.journal.documents[..] else { panic!("a bill and a credit note were issued") };
+    let (refund, difference) = (note.refund.clone(), Some(Default::default()));
+    let mut void = BillBody { refund, difference, total: -bill.total, payable: -bill.payable, ..bill.clone() };
+    void.lines.iter_mut().for_each(|line| line.amount = -line.amount);
+
+    let (void, bill) = (invoice(&void, Some(bill)), invoice(bill, None));
+    assert_eq!(transaction(&void), transaction(&bill).into_iter().map(|(account, sum)| (account, -sum)).collect());
+    let columns = ["ChargeCategory", "BilledCost", "EffectiveCost", "ListCost", "PricingQuantity", "ConsumedQuantity"];
+    let negated = |cell| if let Cell::Decimal(amount) = cell { Cell::Decimal(-amount) } else { cell };
+    let expected = cells(&bill, Dataset::CostAndUsage, columns).into_iter().map(|row| row.map(negated));
+    assert_eq!(cells(&void, Dataset::CostAndUsage, columns), Vec::from_iter(expected));
+}
+
+#[test]
+fn exports_show_invoice_numbers() {
+    let mut acme = Customer::new(&[]);
+    acme.bill(1, 10);
+    acme.credit(0, "1");
+    let mut note = invoice(&acme.journal.documents[1], acme.journal.documents.first());
+    note.invoice_numbers =
+        [(note.number.clone(), "CN-1".to_owned()), ("acme-0001".to_owned(), "2025-7".to_owned())].into();
+    assert_eq!(cells(&note, Dataset::Bills, ["number", "refund_of"]), [["CN-1", "2025-7"].map(Cell::from)]);
+    assert_eq!(cells(&note, Dataset::Lines, ["bill"]), [[Cell::from("CN-1")]]);
+    assert_eq!(cells(&note, Dataset::CostAndUsage, ["InvoiceId"]), [[Cell::from("CN-1")]]);
 }

@@ -61,6 +61,11 @@ impl Journal {
         Vec::from_iter(sums.iter().map(|(currency, sum)| format!("{} {currency}", Money(*sum)))).join(", ")
     }
 
+    /// The largest balance, debit or credit, of an account whose name begins with `prefix`.
+    pub fn largest_balance(&self, prefix: &str) -> Money {
+        Money(self.sums(0..self.documents.len(), prefix).into_values().map(i128::abs).max().unwrap_or_default())
+    }
+
     /// The sums that are not zero, of some transactions and accounts.
     fn sums(&self, positions: impl Iterator<Item = usize>, prefix: &str) -> Postings {
         let mut sums = Postings::new();

@@ -93,18 +93,21 @@ pub fn usage(customer: &AccountId, cycle: CycleId, counter: UsageCounter) -> Res
 
 pub fn bill(invoice: &Invoice) -> Row {
     let (mut row, body) = (of_bill(invoice, BILLS), &invoice.body);
-    row.set("number", &*invoice.number).set("payer_name", invoice.payer_name()).set("kind", &*invoice.kind);
+    row.set("number", invoice.printed_number(&invoice.number));
+    row.set("payer_name", invoice.payer_name()).set("kind", &*invoice.kind);
     row.set("issued_at", invoice.issued_at).set("due", invoice.due_day().map(|day| day.date().to_string()));
     row.set("currency", body.currency.to_string()).set("payable", body.payable);
     row.set("priced_in", body.priced_in().to_string()).set("total", body.total);
-    row.set("exchange_rate", body.exchange.as_ref().map(|own| own.rate)).set("refund_of", invoice.refunded());
+    row.set("exchange_rate", body.exchange.as_ref().map(|own| own.rate));
+    row.set("refund_of", invoice.refunded().as_deref().map(|id| invoice.printed_number(id)));
     row.set("lines", body.lines.len() as u64).set("body_hash", &*invoice.hash);
     row
 }
 
 pub fn lines(invoice: &Invoice) -> Vec<Row> {
     let mut shared = of_bill(invoice, LINES);
-    shared.set("bill", &*invoice.number).set("currency", invoice.body.priced_in().to_string());
+    shared.set("bill", invoice.printed_number(&invoice.number));
+    shared.set("currency", invoice.body.priced_in().to_string());
     let row = |line: &Line| {
         let (mut row, view) = (shared.clone(), LineView::new(&invoice.body, line));
         let used = view.used.unwrap_or_default();

@@ -98,8 +98,12 @@ pub fn return_taxes(draft: &mut Draft<'_>) {
     }
     let mut taxes = Taxes::default();
     for ([payer, clause, rate, _, service], (base, share)) in bases {
-        let tax =
-            taxes.add((draft.catalogue, (draft.exchange)(&payer)), format!("{payer} {clause} {rate}"), &share, -base);
+        let tax = taxes.add(
+            (draft.catalogue, (draft.exchange)(&payer)),
+            format!("{payer} {clause} {rate}"),
+            &share,
+            (-base, true),
+        );
         if !tax.is_zero() {
             draft.charge_tax(&json!({ "id": clause }), &payer, &service, tax);
         }

@@ -132,6 +132,7 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<
         }
     }
     let mut tax_lines = TaxLines::new(input, exchange_of(input, draft.payer));
+    tax_lines.has_fractions = true;
     for ((PaidTax { clause, text, share }, service, included), base) in bases {
         let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
         let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);

@@ -104,7 +104,7 @@ pub(in crate::billing) fn set_off(bill: &BillBody) -> Option<Money> {
     let credits = checked_sum(bill.lines.iter().filter(|line| is_credit(line)).map(|line| -line.amount))?;
     let credits = bill.exchange.as_ref().map_or(Some(credits), |own| own.converted(credits))?;
     let credits = credits.round(bill.currency.minor_unit() as i32, Rounding::HalfUp)?;
-    credits.checked_sub(reversed_gross(bill, &transferred_credits(bill))?)
+    credits.checked_sub(reversed_gross(bill, &transferred_credits(bill)?)?)
 }
 
 /// A credit note without lines, under the header of its bill. `None` unless the amount is above zero.

@@ -7,12 +7,12 @@ use smol_str::SmolStr;
 
 use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
-use super::tax_lines::TaxLines;
+use super::tax_lines::{TaxLines, is_fraction};
 use crate::base::money::{Money, Rate};
 use crate::base::text::compare_texts;
 use crate::billing::adjustments::paid_terms::exchange_of;
 use crate::billing::adjustments::returned::ReturnedCharge;
-use crate::billing::body::bill::Line;
+use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
 use crate::billing::rating::usage_stage::ChargeReason;
@@ -45,6 +45,12 @@ impl Terms<'_> {
             };
             added.ok_or_else(|| overflow(clause))?;
             let mut lines = TaxLines::new(self.input, exchange_of(self.input, payer));
+            let is_divided = |line: &Line| {
+                matches!(line.source, Source::Fee { .. } | Source::Clause { .. })
+                    && line.stage != Stage::Tax
+                    && is_fraction(line.amount)
+            };
+            lines.has_fractions = draft.lines.iter().any(is_divided);
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let add = |line: Line| {

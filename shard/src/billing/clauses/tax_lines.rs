@@ -15,10 +15,7 @@ use crate::pricing::rounding::RoundingRule;
 /// A tax is rounded in the catalogue's currency if the smallest payable amount is worth more than this in it.
 const STEP_WORTH_MAX: Money = Money(power_of_ten(18));
 
-/// A base with more than 10 decimals is taken to be a rounded fraction, such as a third of a fee.
-const EXACT_BASE_STEP: i128 = 100;
-
-/// The tax on such a base is first rounded to these decimals, so that the error of the base cannot decide a tie.
+/// The tax on a fraction is first rounded to these decimals, so that the error of the base cannot decide a tie.
 const TAX_DECIMALS: i32 = 9;
 
 /// One rate of a clause, and all the tax that its bases have in them.
@@ -31,6 +28,8 @@ pub(in crate::billing) struct TaxLines {
     converted: Option<(RoundingRule, Rate)>,
     /// Machine version 1 left out a tax of zero, and took every base as exact.
     is_current: bool,
+    /// The bases may have rounded fractions in them, such as a third of a fee.
+    pub has_fractions: bool,
     /// The base of each rate so far, if a rate is rounded once. A line then has what its base adds to the rate's tax.
     bases: Option<Vec<(RateKey, Money)>>,
 }
@@ -43,7 +42,7 @@ impl TaxLines {
         let converted = converted
             .filter(|(rule, rate)| unconverted(Money(rule.step()), *rate).is_some_and(|own| own <= STEP_WORTH_MAX));
         let bases = (input.catalogue.tax_rounding == TaxRounding::PerRate).then(Vec::new);
-        TaxLines { rule, converted, is_current, bases }
+        TaxLines { rule, converted, is_current, has_fractions: false, bases }
     }
 
     /// Gives a line its tax, of its base at its rate, and hands it to `take`. If the base has taxes of `included` in
@@ -80,7 +79,7 @@ impl TaxLines {
     /// The tax in the catalogue's currency. Converted, it is a whole number of the bill's minor units.
     #[inline]
     fn tax_of(&self, base: Money, share: Rate, included: Rate) -> Option<Money> {
-        let is_exact = !self.is_current || base.0 % EXACT_BASE_STEP == 0;
+        let is_exact = !(self.has_fractions && self.is_current && is_fraction(base));
         let tax = |rule: RoundingRule, base: Money| match is_exact {
             true => rule.share_within(base, share, included),
             false => {
@@ -95,6 +94,11 @@ impl TaxLines {
         });
         converted.or_else(|| tax(self.rule, base))
     }
+}
+
+/// Whether an amount has more than 10 decimals, as the rounded result of a division does.
+pub(super) fn is_fraction(amount: Money) -> bool {
+    amount.0 % 100 != 0
 }
 
 /// Adds to the base of a rate, and answers what that was before.

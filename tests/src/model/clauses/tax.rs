@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::model::currency::Exchange;
 use crate::model::draft::{Draft, Item, in_scope};
 use crate::model::exact::{Exact, rounded, rounded_by, whole};
+use crate::model::line::Line;
 use crate::model::rounding::{SCALE, payable_of};
 use crate::model::series::{list, number, text};
 
@@ -25,16 +26,22 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         !is_returned && !is_of("tax", own)
     };
     let charges = draft.items.iter().enumerate().filter(is_taxed).map(|(item, own)| (own, draft.net(item)));
-    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges) {
+    let is_divided = |line: &&Line| {
+        let is_derived = line.origin.starts_with("fee:") || line.origin.starts_with("clause:");
+        is_derived && !draft.is_by(line, &["tax"]) && rounded(&line.amount, 10) != line.amount
+    };
+    let with_fractions: Vec<&String> = draft.lines.iter().filter(is_divided).map(|line| &line.payer).collect();
+    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges, &with_fractions) {
         draft.charge_tax(clause, &payer, &service, tax);
     }
 }
 
-/// Payer, service and amount of each tax on some charges.
+/// Payer, service and amount of each tax on some charges. Payers `with_fractions` have a divided fee or discount.
 pub fn by_service<'i>(
     (catalogue, exchange): (&Value, ExchangeOf<'_>),
     clause: &Value,
     charges: impl Iterator<Item = (&'i Item, Exact)>,
+    with_fractions: &[&String],
 ) -> Vec<(String, String, Exact)> {
     let (rates, mut bases) = (list(clause, "rates"), BTreeMap::<(String, usize, String), Exact>::new());
     for (own, amount) in charges {
@@ -45,7 +52,12 @@ pub fn by_service<'i>(
     let mut taxes = Taxes::default();
     let tax = |((payer, rate, service), base): ((String, usize, String), Exact)| {
         let (name, share) = (text(&rates[rate]["name"], ""), number(&rates[rate]["percent"], "0") / whole(100));
-        let tax = taxes.add((catalogue, exchange(&payer)), format!("{payer} {name}"), &share, base);
+        let tax = taxes.add(
+            (catalogue, exchange(&payer)),
+            format!("{payer} {name}"),
+            &share,
+            (base, with_fractions.contains(&&payer)),
+        );
         (payer, service, tax)
     };
     bases.into_iter().map(tax).collect()
@@ -63,10 +75,12 @@ impl Taxes {
         (catalogue, exchange): (&Value, Option<Exchange>),
         name: String,
         share: &Exact,
-        base: Exact,
+        (base, has_fractions): (Exact, bool),
     ) -> Exact {
         // The last digits of a fraction must not decide a tie.
-        let precise = |base: &Exact, tax: Exact| if rounded(base, 10) == *base { tax } else { rounded(&tax, 9) };
+        let precise = |base: &Exact, tax: Exact| {
+            if !has_fractions || rounded(base, 10) == *base { tax } else { rounded(&tax, 9) }
+        };
         let tax = |base: &Exact| match &exchange {
             Some(own) => {
                 let mode = text(&catalogue["rounding"]["mode"], "half_up");

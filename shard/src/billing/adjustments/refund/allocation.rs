@@ -80,7 +80,7 @@ impl<'a> Allocation<'a> {
     pub fn new(billed: &'a BillBody, open: Amounts, posted: &Balances) -> Option<Allocation<'a>> {
         let claim = |(refunded, open): (BalanceKey, Money)| {
             let keys = billed.balances.iter().filter(|own| own.change.0 > 0).map(|own| &own.key);
-            let keys = keys.filter(|key| key.refunded() == refunded || key.refunded_use() == refunded);
+            let keys = keys.filter(|key| **key != refunded && [key.refunded(), key.refunded_use()].contains(&refunded));
             let charges = keys.flat_map(|key| charges_of(billed, key)).collect();
             Some(Claim { refunded, open: (open, converted(billed, open)?), charges })
         };

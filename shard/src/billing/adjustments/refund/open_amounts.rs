@@ -1,13 +1,13 @@
 //! The open amounts of charges: what bills have charged, less what credit notes and later bills have reversed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, TaxAmount, TaxKey, converted, divide, key_of};
 use super::charges::{Charge, reversed_charges};
 use super::{Balances, is_of_bill};
-use crate::base::money::{Money, Rate};
+use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::adjustments::paid_terms::taxes_of;
+use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -38,7 +38,9 @@ fn open_amounts(billed: &BillBody, others: &[&BillBody], posted: &Balances) -> O
     open.add(&credited(&documents, &open)?, -1);
 
     let mut reversals = reversed_charges(billed, others, posted, true)?;
-    reversals.extend(documents.iter().flat_map(|bill| transferred_credits(bill)));
+    for bill in &documents {
+        reversals.extend(transferred_credits(bill)?);
+    }
     for reversal in reversals.iter().filter(|own| !own.reversed.is_zero()) {
         let keys = documents.iter().flat_map(|bill| charges_of(bill, &reversal.key));
         let weights: ByCharge = keys.map(|key| (open.net_of(&key).max(0), key)).map(|(net, key)| (key, net)).collect();
@@ -95,15 +97,21 @@ pub(super) fn is_proration_credit(bill: &BillBody) -> impl Fn(&Line) -> bool {
     }
 }
 
-/// The credit notes for an old fee that a plan change has transferred to a new fee of this bill.
-pub(super) fn transferred_credits(bill: &BillBody) -> Vec<Charge> {
+/// The credit notes for an old fee that a plan change has transferred to the new fees of this bill, with the taxes that
+/// they have returned. `None` on overflow.
+pub(super) fn transferred_credits(bill: &BillBody) -> Option<Vec<Charge>> {
     let postings: Balances = bill.balances.iter().map(|own| (own.key.clone(), own.change)).collect();
-    let fee_of = |refunded: &BalanceKey| {
-        let fees = bill.balances.iter().filter(|own| own.key.kind == BalanceKind::PaidAhead && own.change.0 > 0);
-        fees.map(|own| own.key.clone()).find(|key| key.refunded() == *refunded)
-    };
-    let transfers = bill.transferred_credits().filter_map(|own| Some((fee_of(&own.key)?, own.change)));
-    transfers.map(|(key, reversed)| Charge { taxes: taxes_of(&postings, &key), key, reversed }).collect()
+    let mut credits = Vec::new();
+    for transfer in bill.transferred_credits() {
+        let mut by_base: BTreeMap<Money, Vec<PaidTax>> = BTreeMap::new();
+        for (tax, base) in RefundedTaxes::read([&postings, &Balances::new()], &transfer.key)?.bases {
+            by_base.entry(base).or_default().push(tax);
+        }
+        let untaxed = transfer.change.checked_sub(checked_sum(by_base.keys().copied())?)?;
+        let parts = by_base.into_iter().chain([(untaxed, Vec::new())]);
+        credits.extend(parts.map(|(reversed, taxes)| Charge { key: transfer.key.clone(), reversed, taxes }));
+    }
+    Some(credits)
 }
 
 /// The charges of a bill that a balance records.
@@ -111,6 +119,9 @@ pub(super) fn charges_of(bill: &BillBody, balance: &BalanceKey) -> BTreeSet<Char
     let is_proration_credit = is_proration_credit(bill);
     let name_of = |line: &Line| match (balance.kind, &line.source, line.stage) {
         (BalanceKind::PaidAhead, Source::Fee { subscription, .. }, _) => *subscription.as_str() == *balance.of,
+        (BalanceKind::Refunded, Source::Fee { part, .. }, _) => {
+            balance.period.is_some_and(|own| own.until == part.until)
+        }
         (BalanceKind::PoolPaid, Source::Price { price, .. } | Source::PricePart { price, .. }, _) => {
             *price.as_str() == *balance.of
         }

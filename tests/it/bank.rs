@@ -7,7 +7,7 @@ use reckoner_tests::shop::{Shop, eventually};
 use serde_json::json;
 
 /// A statement from a balance, with entries of a reference, a signed amount and details. It is off by some cents.
-fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i64) -> ImportStatementRequest {
+pub fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i64) -> ImportStatementRequest {
     let amount = |cents: i64| {
         let side = if cents < 0 { "DBIT" } else { "CRDT" };
         format!(r#"<Amt Ccy="EUR">{}.{:02}</Amt><CdtDbtInd>{side}</CdtDbtInd>"#, cents.abs() / 100, cents.abs() % 100)

@@ -16,6 +16,7 @@ mod failover;
 mod folds;
 mod histories;
 mod identity;
+mod invoice_numbers;
 mod kill9;
 mod majority;
 mod off_cycle;

@@ -13,6 +13,7 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 
+use crate::invoice_numbers;
 use crate::oracle::{RecordTarget, thousandths};
 use crate::world::{CYCLE, NEXT, ROOTS, World, root};
 
@@ -47,6 +48,7 @@ pub async fn verify(world: World) -> turmoil::Result {
         verify_usage(&world, &client, &name, CYCLE, Some(&billed)).await;
         verify_usage(&world, &client, &name, NEXT, None).await;
     }
+    invoice_numbers::verify(&world, &client).await;
     verify_replicas(&world).await;
     verify_snapshots(&world).await;
     verify_id_runs(&world).await;

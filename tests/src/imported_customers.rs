@@ -25,7 +25,7 @@ pub const NAME: &str = "importer";
 const NUMBER: u64 = 79;
 
 /// Even ones close by themselves, odd ones when told. Only the first four get usage once the cycle has ended.
-const CUSTOMERS: usize = 6;
+pub(crate) const CUSTOMERS: usize = 6;
 
 /// A request costs a cent, and half of that is taken off.
 const CONTRACT: &str = "name: half\nclauses: [{id: half, mechanism: percent, kind: cross_service, percent: '50'}]";
@@ -69,7 +69,7 @@ pub async fn work(world: World) -> turmoil::Result {
     Ok(())
 }
 
-fn name(customer: usize) -> AccountId {
+pub(crate) fn name(customer: usize) -> AccountId {
     AccountId::new(&format!("row{customer}")).expect("a name")
 }
 

@@ -20,6 +20,7 @@ pub mod fold;
 pub mod groups;
 pub mod history;
 pub mod imported_customers;
+mod invoice_numbers;
 pub mod journal;
 pub mod layouts;
 pub mod machine;

@@ -28,6 +28,7 @@ use crate::crash::Steps;
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::verify;
 use crate::imported_customers;
+use crate::invoice_numbers;
 use crate::layouts;
 use crate::members::{self, Operator};
 use crate::mix::{InjectedFaults, Mix};
@@ -83,17 +84,21 @@ impl WrongClock {
 }
 
 /// The documents of every run.
-fn documents() -> Vec<proto::Document> {
+fn documents(world: &World) -> Vec<proto::Document> {
     let document = |kind: &str, json: serde_json::Value| proto::Document {
         kind: kind.to_owned(),
         json: json.to_string().into(),
         source: String::new(),
     };
+    let mut issuer = json!({ "name": "Simulated", "payment_days": 0 });
+    if let Some(numbering) = invoice_numbers::settings(world) {
+        issuer["numbering"] = numbering;
+    }
     let mut documents = vec![document(
         "Catalogue",
         json!({
             "kind": "Catalogue", "name": "simulated", "currency": "USD", "effective": CYCLE,
-            "issuer": { "name": "Simulated", "payment_days": 0 },
+            "issuer": issuer,
             "terms": [{ "name": "standard", "first_use": "1d", "steps": [{ "id": "reminded", "after": "1d" }] }],
             "meters": [
                 { "id": "requests", "service": "gateway", "usage_type": "requests", "scale": 0 },
@@ -117,7 +122,7 @@ pub(crate) async fn set_up(world: World) -> turmoil::Result {
     let client = world.client(1);
     loop {
         let done = async {
-            client.apply("documents", documents()).await?;
+            client.apply("documents", documents(&world)).await?;
             client.job("documents", Duration::from_secs(1)).await
         };
         match done.await {

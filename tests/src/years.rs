@@ -21,6 +21,7 @@ use crate::cluster::{Machine, Settings};
 use crate::crash::Steps;
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::{millionths, verify_replicas};
+use crate::invoice_numbers;
 use crate::mix::Mix;
 use crate::oracle::Oracle;
 use crate::report::{self, Failure, Plan, Report, Run};
@@ -152,6 +153,7 @@ async fn verify(world: World, used: RequestCounts) -> turmoil::Result {
         }
         world.heard(&format!("{root} {cycle} {total:?}"));
     }
+    invoice_numbers::verify(&world, &client).await;
     verify_replicas(&world).await;
 
     // A replica serves before it has every old bill.

@@ -5,6 +5,7 @@ mod access;
 mod ask;
 mod calls;
 mod events;
+mod invoices;
 mod numbers;
 mod payments;
 mod reports;

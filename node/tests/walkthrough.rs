@@ -38,6 +38,21 @@ fn a_bill_is_corrected_and_refunded() {
 }
 
 #[test]
+fn a_bill_is_voided_and_reissued() {
+    check_page("docs/bills/void.md", Comparison::Lines);
+}
+
+#[test]
+fn unpriced_usage_is_reported_and_billed_later() {
+    check_page("docs/bills/unpriced.md", Comparison::Lines);
+}
+
+#[test]
+fn a_one_off_invoice_is_issued_and_credited() {
+    check_page("docs/bills/one-off.md", Comparison::Lines);
+}
+
+#[test]
 fn a_bill_is_printed_and_exported() {
     check_page("docs/bills/papers.md", Comparison::Lines);
 }
@@ -45,6 +60,11 @@ fn a_bill_is_printed_and_exported() {
 #[test]
 fn invoices_are_numbered_in_one_series() {
     check_page("docs/bills/numbers.md", Comparison::Lines);
+}
+
+#[test]
+fn an_e_invoice_is_validated_and_printed() {
+    check_page("docs/bills/e-invoices.md", Comparison::Lines);
 }
 
 #[test]

@@ -307,3 +307,45 @@ async fn focus_names_the_bill_that_first_charged_what_a_correction_changes() -> 
     cluster.stop().await;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_void_and_a_one_off_invoice_are_issued_once_through_restarts() -> anyhow::Result<()> {
+    let clock = Arc::new(ManualClock::at("2024-10-02T00:00:00Z".parse()?));
+    let mut cluster =
+        LocalCluster::start(LocalConfig { nodes: 3, shards: 1, clock: Some(clock), ..LocalConfig::default() }).await?;
+    let (client, root) = (cluster.client(), AccountId::new(ROOT)?);
+    set_up(&client).await?;
+    push(&client, 100).await?;
+    let number = client.close(&root, CYCLE.parse()?).await?.bills.remove(0).number;
+
+    let contract = json!({"clauses": [{"id": "vat", "mechanism": "tax", "rates": [{"name": "VAT", "percent": "20"}]}]});
+    let (customer, contract) = (ROOT.to_owned(), contract.to_string().into());
+    let void = proto::VoidRequest { customer, number, reason: "VAT".into(), contract, ..Default::default() };
+    let line = proto::OneOffLine { description: "Setup".into(), unit_price: "50".into(), ..Default::default() };
+    let one_off = proto::CreateInvoiceRequest {
+        customer: ROOT.into(),
+        reference: "a".into(),
+        lines: vec![line],
+        ..Default::default()
+    };
+    let hashes = |reply: proto::IssuedReply| reply.bills.into_iter().map(|bill| bill.body_hash).collect::<Vec<_>>();
+    let previewed = hashes(client.void(void.clone()).await?);
+    assert_eq!(bills(&client).await?.len(), 1);
+
+    for node in 1..=3 {
+        let (reply, ()) =
+            tokio::join!(client.void(proto::VoidRequest { confirm: true, ..void.clone() }), cluster.kill(node));
+        assert_eq!(hashes(reply?), previewed);
+        let invoice = client.create_invoice(one_off.clone()).await?.bills.remove(0);
+        assert_eq!(
+            (invoice.number, invoice.detail.unwrap_or_default().payable),
+            (format!("{ROOT}-0004"), "60.00".into())
+        );
+        cluster.restart(node).await?;
+    }
+    let net = price(0, 100);
+    let amounts: Vec<Money> = bills(&client).await?.iter().map(|bill| bill.2).collect();
+    assert_eq!(amounts, [net, -net, Money(net.0 / 5 * 6)]);
+    cluster.stop().await;
+    Ok(())
+}

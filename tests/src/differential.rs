@@ -223,6 +223,7 @@ impl DifferentialTest {
             postings: postings(&bodies),
             run,
             archive,
+            unpriced: None,
             failure: None,
         };
         self.issued.entry((root.to_owned(), cycle)).or_default().extend(bodies.iter().cloned());

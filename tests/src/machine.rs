@@ -165,6 +165,7 @@ impl Machine {
             postings,
             run: None,
             archive: hash,
+            unpriced: None,
             failure: None,
         };
         self.done(Command::Billed { slot: slot_of(root.as_str()), roots: vec![billed] });

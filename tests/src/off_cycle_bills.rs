@@ -256,6 +256,7 @@ impl DifferentialTest {
             postings,
             run: Some(index),
             archive: None,
+            unpriced: None,
             failure: None,
         };
         self.machine.done(Command::Billed { slot: slot_of(root), roots: vec![billed] });

@@ -1,9 +1,12 @@
 //! Feeds buffered records to a batcher. It remembers the series of each account and set of dimensions, and leaves every
 //! unusual record to [`Batcher::push_record`].
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use hashbrown::HashMap;
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_shard::usage::series::{Dimensions, SeriesKey};
 
 use super::batcher::Batcher;
 use super::buffer::{BufferedRecord, RecordBuffer};
@@ -22,6 +25,8 @@ pub(crate) struct Feeder<'a> {
     latest: usize,
     /// The scale of each set of dimensions under a catalogue; `None` if no meter counts it.
     scales: HashMap<([u8; 32], u32), Option<u8>>,
+    /// The kinds of usage that the newest catalogue of their customer has no price for.
+    pub unpriced: BTreeSet<Arc<Dimensions>>,
 }
 
 /// An account under the customer that had it at the time of its first record.
@@ -34,7 +39,8 @@ struct KnownAccount {
 
 impl<'a> Feeder<'a> {
     pub fn new(client: &'a Client, batcher: &'a Batcher) -> Feeder<'a> {
-        Feeder { client, batcher, accounts: Vec::new(), positions: HashMap::new(), latest: 0, scales: HashMap::new() }
+        let (accounts, positions, scales, unpriced) = Default::default();
+        Feeder { client, batcher, accounts, positions, latest: 0, scales, unpriced }
     }
 
     /// As [`Batcher::push_record`]. Look the accounts up first, with [`Batcher::look_up`].
@@ -74,6 +80,9 @@ impl<'a> Feeder<'a> {
                 let (catalogue, own) = (Box::pin(self.client.catalogue(&hash)).await?, dimensions);
                 let meter =
                     catalogue.meter_of::<&str, &str>(&own.service, &own.usage_type, &own.operation, &own.region, &[]);
+                if meter.as_ref().is_ok_and(|meter| catalogue.lacks_price(*meter, own)) {
+                    self.unpriced.insert(own.clone());
+                }
                 let scale = meter.ok().and_then(|meter| u8::try_from(catalogue.meter(meter).scale).ok());
                 *self.scales.entry((hash, record.dimensions)).or_insert(scale)
             }

@@ -192,7 +192,7 @@ pub enum Command {
     /// Create SEPA files, and import and match bank statements
     #[command(subcommand)]
     Bank(bank::BankCommand),
-    /// List payment and webhook exceptions that need manual action
+    /// List payment, webhook and billing exceptions that need manual action
     #[command(subcommand)]
     Work(work::WorkCommand),
     /// List events for bills, payments and payers

@@ -16,8 +16,10 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Line, RefundedBill};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::kind::{Kind, Refund};
+use reckoner_shard::billing::one_off::adds_up;
 use reckoner_shard::billing::refund::{check_line, refund_under};
 use reckoner_shard::billing::view::BillView;
+use reckoner_shard::billing::void::credit_note;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
@@ -27,11 +29,13 @@ use reckoner_shard::machine::fold_source::{FoldContract, FoldCounter, FoldSource
 use reckoner_shard::machine::state::{CatalogueVersion, MACHINE_VERSION};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::rounding::RoundingRule;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use super::compare::{Change, changes};
+use super::unrated::{credited_id, find_unrated};
 use crate::db8d293::{self, SEE_UPGRADE_PAGE};
 use crate::error::Error;
 use crate::proto;
@@ -329,6 +333,54 @@ impl Bundle {
             ));
         }
 
+        let bodies = self.bodies()?;
+        let unrated = self.unrated(&bodies);
+        if !unrated.contains(&true) {
+            return self.verify_rated(false);
+        }
+        let rated = self.clone().rated()?;
+        let has_void = bodies.iter().any(BillBody::is_void);
+        let mut of_rated = if rated.bills.is_empty() { Vec::new() } else { rated.verify_rated(has_void)? }.into_iter();
+        let rounding = Catalogue::read(&self.catalogue).map_err(|problems| said("catalogue", &problems))?.rounding;
+        let verdict = |index: usize| match unrated[index] {
+            true => Some(self.verify_unrated(index, &bodies, rounding)),
+            false => of_rated.next(),
+        };
+        let verdicts: Vec<Verdict> = (0..bodies.len()).filter_map(verdict).collect();
+        Ok(verdicts.into_iter().chain(of_rated).collect())
+    }
+
+    /// The same file without voided bills, one-off invoices and their credit notes.
+    pub(crate) fn rated(mut self) -> Result<Bundle, Error> {
+        let mut unrated = self.unrated(&self.bodies()?).into_iter();
+        self.bills.retain(|_| unrated.next() == Some(false));
+        Ok(self)
+    }
+
+    fn unrated(&self, bodies: &[BillBody]) -> Vec<bool> {
+        find_unrated(self.bills.iter().map(|bill| bill.number.as_str()).zip(bodies))
+    }
+
+    /// A voided bill and its credit note must cancel exactly, and a one-off invoice must add up.
+    fn verify_unrated(&self, index: usize, bodies: &[BillBody], rounding: RoundingRule) -> Verdict {
+        let (bill, body) = (&self.bills[index], &bodies[index]);
+        let subject = |at: usize| credited_id(&bodies[at]).unwrap_or_else(|| self.bills[at].number.clone());
+        let related: Vec<usize> = (0..bodies.len()).filter(|at| subject(*at) == subject(index)).collect();
+        let void = related.iter().map(|at| &bodies[*at]).find(|own| own.is_void());
+        let equal = match (void, &body.refund) {
+            (Some(note), _) => note.refund.as_ref().is_some_and(|own| {
+                related.len() == 2 && credit_note(&bodies[related[0]], own.number, &own.reason) == *note
+            }),
+            (None, Some(refunded)) => {
+                let before = related.iter().filter(|at| self.is_before(**at, index)).map(|at| bodies[*at].clone());
+                refunded_again((body, &bill.posted), refunded, &Vec::from_iter(before)).as_ref() == Some(body)
+            }
+            (None, None) => adds_up(body, rounding),
+        };
+        Verdict { payer: body.payer.clone(), number: bill.number.clone(), equal, changes: Vec::new() }
+    }
+
+    fn verify_rated(&self, has_void: bool) -> Result<Vec<Verdict>, Error> {
         // Only the last bill of each payer is computed from the counters.
         let bodies = self.bodies()?;
         let is_refund = |index: usize| bodies[index].refund.is_some();
@@ -358,7 +410,13 @@ impl Bundle {
             let after = again.as_ref().map(|body| serde_json::to_value(BillView::new(body)).expect("as before"));
             // The bytes decide; the fields say where they differ.
             let mut equal = again.as_ref().is_some_and(|again| codec::encode(again) == codec::encode(body));
-            if !equal && !is_refund(index) && bodies.iter().any(|own| own.payer != body.payer) {
+            // A void or an added price changes the cycle's documents, also for payers who get no new bill.
+            let has_other_documents =
+                again.as_ref().is_some_and(|own| (&own.catalogue, &own.contract) != (&body.catalogue, &body.contract));
+            let is_superseded = has_other_documents
+                && (self.payer.is_some() && self.hierarchy.payers().len() > 1
+                    || has_void && bill.kind != Kind::Reissue.name());
+            if !equal && !is_refund(index) && (is_superseded || bodies.iter().any(|own| own.payer != body.payer)) {
                 if further.is_none() {
                     further = Some(self.further(&bodies)?);
                 }

@@ -15,6 +15,7 @@ pub mod standard;
 pub mod table;
 pub mod tree;
 pub mod typed;
+pub(crate) mod unrated;
 pub mod usage;
 pub mod written;
 pub mod zones;

@@ -7,3 +7,4 @@ pub mod events;
 pub mod packing;
 pub mod records;
 pub mod rows;
+pub mod unpriced;

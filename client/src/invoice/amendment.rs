@@ -26,7 +26,9 @@ pub(super) struct AmendmentSearch<'i> {
 impl<'i> AmendmentSearch<'i> {
     pub fn of(invoice: &'i Invoice) -> AmendmentSearch<'i> {
         let lines = &invoice.body.lines;
-        let is_open = |line: &&Line| returned_period(line).is_some() && !lines.iter().any(|own| charges(own, line));
+        let is_open = |line: &&Line| {
+            !invoice.body.is_void() && returned_period(line).is_some() && !lines.iter().any(|own| charges(own, line))
+        };
         let (returned, found) = (lines.iter().filter(is_open).collect(), Vec::from_iter(invoice.refunded()));
         AmendmentSearch { invoice, returned, found, regular: None, invoice_numbers: invoice.invoice_numbers.clone() }
     }
@@ -35,7 +37,7 @@ impl<'i> AmendmentSearch<'i> {
     pub fn needs(&self, cycle: CycleId) -> bool {
         let first = |line: &&Line| Some(self.invoice.calendar.cycle_of(returned_period(line)?.from));
         let may_charge = |first| (first..=self.invoice.body.cycle).contains(&cycle);
-        self.corrects(cycle) || self.returned.iter().filter_map(first).any(may_charge)
+        self.corrects(cycle) || self.reissues(cycle) || self.returned.iter().filter_map(first).any(may_charge)
     }
 
     /// Takes in the bills of one cycle, of any payers and in any order.
@@ -44,6 +46,14 @@ impl<'i> AmendmentSearch<'i> {
         let is_earlier = |own: &&Invoice| own.body.payer == body.payer && order(&own.number) < order(number);
         let mut earlier: Vec<&Invoice> = bills.iter().filter(is_earlier).collect();
         earlier.sort_by(|one, other| order(&other.number).cmp(&order(&one.number)));
+
+        // A reissued bill directly follows the credit note of the bill that it replaces.
+        let replaced = earlier.first().filter(|own| self.reissues(own.body.cycle)).and_then(|own| own.refunded());
+        self.found.extend(replaced);
+        let voided: Vec<String> =
+            earlier.iter().filter(|own| own.body.is_void()).filter_map(|own| own.refunded()).collect();
+        earlier.retain(|own| !voided.contains(&own.number) && !matches!(&*own.kind, "void" | "one_off"));
+
         let used: BTreeSet<&SeriesKey> =
             body.items.iter().filter(|item| item.meter.is_some()).map(|item| &item.series).collect();
 
@@ -58,7 +68,10 @@ impl<'i> AmendmentSearch<'i> {
                 self.found.push(bill.number.clone());
             }
             let is_regular = !matches!(&*bill.kind, "correction" | "refund");
-            if is_corrected && is_regular && (self.regular.is_none() || bill.kind == "anniversary") {
+            if is_corrected
+                && is_regular
+                && (self.regular.is_none() || matches!(&*bill.kind, "anniversary" | "reissue"))
+            {
                 self.regular = Some(bill.number.clone());
             }
         }
@@ -70,6 +83,10 @@ impl<'i> AmendmentSearch<'i> {
         all.sort_by(|one, other| order(one).cmp(&order(other)));
         all.dedup();
         (AmendedBills { all, original }, self.invoice_numbers)
+    }
+
+    fn reissues(&self, cycle: CycleId) -> bool {
+        self.invoice.kind == "reissue" && cycle == self.invoice.body.cycle
     }
 
     fn corrects(&self, cycle: CycleId) -> bool {

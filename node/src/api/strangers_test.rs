@@ -182,6 +182,7 @@ async fn no_call_between_nodes_stops_one() {
         postings,
         run: None,
         archive: Some([7; 32]),
+        unpriced: None,
         failure: None,
     };
     let slots = SlotRange { first: 0, last: 9 };

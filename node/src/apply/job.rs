@@ -23,6 +23,7 @@ use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
+use super::backdating;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::peers::{blobs, calls};
@@ -233,6 +234,11 @@ async fn check_catalogue(
         Err(problems) => return Ok(problems),
     };
     let before = known(context, catalogues, document.name.as_str()).await?;
+    if before.as_ref().is_some_and(|own| own.effective > compiled.effective)
+        && backdating::is_allowed(context, &compiled).await?
+    {
+        return Ok(Vec::new());
+    }
     let own = document.clone();
     let mut problems =
         before.as_ref().map(|own| own.check_begun_plans(&compiled, context.clock.now())).unwrap_or_default();

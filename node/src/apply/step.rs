@@ -8,12 +8,14 @@ use std::time::Duration;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{AccountTransfer, Command, CommandOutcome, Done, TransferStep};
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::order::bits_of;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
+use super::backdating;
 use super::job::{self, Content};
 use crate::base::error::ApiError;
 use crate::base::internal::StageBlobRequest;
@@ -26,6 +28,9 @@ use crate::tables::command::{self as meta, JobRow, StepKind, StepRow};
 
 /// How long one node may take to put a document on disk.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long an activation waits for its shard to switch to a newer machine version.
+const UPGRADE_SECONDS: u32 = 5;
 
 /// Directory rows of one entry: some hundred bytes each, so an entry stays far under its limit and is applied within a
 /// millisecond or two.
@@ -130,13 +135,16 @@ async fn holding(context: &Arc<Context>, job: &JobRow, holds: bool) -> Result<BT
             Some(command) => command.clone(),
             None => {
                 let (Content::Catalogue(document), _) = content(context, job, step).await? else { continue };
-                let (name, hash, effective) = (document.name.clone(), hash_of(job, step)?, document.effective);
+                let (name, hash, mut effective) = (document.name.clone(), hash_of(job, step)?, document.effective);
                 let (mut stages, mut not_for) = (0, Arc::default());
                 if holds {
                     let known = blobs::catalogue(context, &hash).await;
                     known.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
                     if let Some(compiled) = context.catalogues.catalogue(&hash) {
                         (stages, not_for) = (bits_of(&compiled.stages), compiled.not_for.clone());
+                        if backdating::is_allowed(context, &compiled).await? {
+                            (effective, stages) = (CycleId::LAST, u32::MAX);
+                        }
                     }
                 }
                 let command = Command::HoldCatalogue { name, hash, effective, stages, not_for, holds };
@@ -238,6 +246,16 @@ async fn activate(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
         hash,
         effective: document.effective,
     };
+
+    // A shard takes a backdated version only after it has switched to machine version 2, which takes a few seconds.
+    for _ in 0..UPGRADE_SECONDS {
+        match execute(context, step, command.clone()).await {
+            Err(ApiError::Refused(own)) if own.reason == Reason::EffectiveTooEarly => {
+                sleep(Duration::from_secs(1)).await
+            }
+            result => return result,
+        }
+    }
     execute(context, step, command).await
 }
 

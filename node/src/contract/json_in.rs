@@ -96,6 +96,7 @@ fn item(field: &Field, raw: &RawValue, at: &str, faults: &mut Faults) -> Option<
             set_object(&mut message, &allowed, raw, at, faults);
             return Some(Value::Message(message));
         }
+        Shape::Json => Ok(Value::Bytes(raw.to_owned().into())),
         Shape::Flag | Shape::Integer(..) => scalar(&field.shape, raw),
         shape if is_number && field.has(Form::Decimal) => scalar(shape, raw),
         shape => match serde_json::from_str::<String>(raw) {

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 36] = [
+const TABLE: [(&str, Confinement, &str); 38] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -41,7 +41,9 @@ const TABLE: [(&str, Confinement, &str); 36] = [
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue Reports.Summary Reports.SummaryPart"),
     ("PRBA", Open, "Documents.Blob"),
-    ("B", ByCustomer, "Bills.ChangeSubscription Invoices.RefundLine Access.CreateLink Access.RevokeLinks"),
+    ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
+    ("B", ByCustomer, "Invoices.RefundLine Invoices.Void Invoices.Create Invoices.DismissUnpriced"),
+    ("RBA", Closed, "Invoices.ListUnpriced"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (
         "B",

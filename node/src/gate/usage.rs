@@ -17,7 +17,7 @@ use crate::routing::context::Context;
 use crate::routing::directory;
 use crate::routing::rows::{self, Row};
 pub use crate::routing::usage::intake::unknown_account;
-use crate::routing::usage::intake::{Access, Intake};
+use crate::routing::usage::intake::{Access, Intake, IntakeResult};
 
 /// Producers of one request. Only CloudEvents can have several.
 const SOURCES_MAX: usize = 64;
@@ -40,7 +40,7 @@ pub async fn push(
     caller.check_producer(producer)?;
     if epoch.is_none() {
         let (mut rows, buffer) = rows::list_of(&rows).of(rows::producer_in(producer)?);
-        return count(context, caller, &mut rows, buffer, bytes).await;
+        return count(context, caller, &mut rows, buffer, bytes).await.map(|own| (own.verdicts, own.positions));
     }
     caller.check_numbering()?;
     let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
@@ -58,7 +58,7 @@ pub async fn count(
     records: &mut dyn Records,
     buffer: RecordBuffer,
     bytes: usize,
-) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+) -> Result<IntakeResult, ApiError> {
     let _permit = context.admission_of_rows.admit(records.count() as u32, bytes, None)?;
     let may_see = |customer: &str| caller.may_see(customer);
     let access = Access {

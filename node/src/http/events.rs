@@ -25,6 +25,6 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
 
     let buffer = RecordBuffer::with_capacity(events.len());
     let mut events = Events::new(events, options.is_strict);
-    let (verdicts, positions) = usage::count(context, caller, &mut events, buffer, text.len()).await?;
-    Ok(options.respond_with(parts, &|at| (events.label(at).1, events.ignored(at)), &verdicts, &positions))
+    let result = usage::count(context, caller, &mut events, buffer, text.len()).await?;
+    Ok(options.respond_with(parts, &|at| (events.label(at).1, events.ignored(at)), result))
 }

@@ -36,8 +36,8 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
         usage::admit(caller, list.count())?;
         caller.check_producer(producer)?;
         let (mut rows, buffer) = list.of(rows::producer_in(producer)?);
-        let (verdicts, positions) = usage::count(context, caller, &mut rows, buffer, text.len()).await?;
-        return Ok(options.respond_with(parts, &|at| (rows.label(at).1, &[]), &verdicts, &positions));
+        let result = usage::count(context, caller, &mut rows, buffer, text.len()).await?;
+        return Ok(options.respond_with(parts, &|at| (rows.label(at).1, &[]), result));
     };
 
     // The ids of numbered rows only label their verdicts.

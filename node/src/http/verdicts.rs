@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
+use reckoner_client::intake::unpriced::UnpricedKind;
 use reckoner_client::proto::Position;
 use reckoner_shard::machine::command::Verdict;
 use serde::Serialize;
@@ -13,6 +14,7 @@ use serde::Serialize;
 use super::body::{self, JSON};
 use super::problem::Problem;
 use crate::contract::json_in::Faults;
+use crate::routing::usage::intake::IntakeResult;
 
 /// Bytes of usage in one call, unpacked.
 pub const BYTES_MAX: usize = 4 << 20;
@@ -38,6 +40,8 @@ pub struct Label {
 struct Answer<'a> {
     counts: BTreeMap<&'static str, u32>,
     events: Vec<Entry<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unpriced: Vec<UnpricedKind>,
 }
 
 #[derive(Serialize)]
@@ -74,7 +78,8 @@ impl Options {
 
     /// The answer for these records.
     pub fn respond(&self, parts: &Parts, labels: &[Label], verdicts: &[Verdict], positions: &[Position]) -> Response {
-        self.respond_with(parts, &|at| (&labels[at].id, &labels[at].ignored), verdicts, positions)
+        let result = IntakeResult { verdicts: verdicts.to_vec(), positions: positions.to_vec(), unpriced: Vec::new() };
+        self.respond_with(parts, &|at| (&labels[at].id, &labels[at].ignored), result)
     }
 
     /// The same, where `label` gives the id and the ignored fields of the record at a position.
@@ -82,10 +87,10 @@ impl Options {
         &self,
         parts: &Parts,
         label: &dyn Fn(usize) -> (&'l str, &'l [String]),
-        verdicts: &[Verdict],
-        positions: &[Position],
+        IntakeResult { verdicts, positions, unpriced }: IntakeResult,
     ) -> Response {
-        let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new() };
+        let unpriced = unpriced.into_iter().map(UnpricedKind::from).collect();
+        let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new(), unpriced };
         for equal in verdicts.chunk_by(|one, next| one == next) {
             *answer.counts.entry(equal[0].word()).or_default() += equal.len() as u32;
         }
@@ -106,6 +111,6 @@ impl Options {
         };
         let mut json = serde_json::to_vec(&answer).expect("it is plain data");
         json.push(b'\n');
-        body::respond(parts, status, JSON, json, positions)
+        body::respond(parts, status, JSON, json, &positions)
     }
 }

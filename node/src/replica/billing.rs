@@ -18,7 +18,7 @@ use reckoner_shard::billing::refund::refund_under;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource};
+use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource, RunDocuments};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
@@ -41,6 +41,10 @@ pub struct Source {
     pub fold: FoldSource,
     /// The bills that the cycle has so far, and their refunds.
     pub earlier: Vec<BillBody>,
+    /// Set for a bill run.
+    pub cause: Option<Cause>,
+    /// The bill that the run voids.
+    pub voided: Option<BillBody>,
 }
 
 /// Why there is no source.
@@ -68,6 +72,14 @@ impl Source {
     /// The fold's.
     pub fn bills(&self) -> Result<Vec<BillBody>, String> {
         self.fold.bills(&self.earlier).map_err(|error| error.to_string())
+    }
+
+    /// The documents of the close or the bill run.
+    ///
+    /// # Errors
+    /// They cannot be computed.
+    pub fn documents(&self) -> Result<RunDocuments, String> {
+        self.fold.documents(self.cause.as_ref(), &self.earlier, self.voided.as_ref())
     }
 
     /// The bills that would come next: of the close, and where the contract has it so, of what a year is short of.
@@ -207,15 +219,17 @@ pub fn gather(
         parts.collect::<Result<Vec<Bytes>, _>>().map(|parts| parts.concat())
     };
     let archive = view.archives_of(root, cycle).map(joined).transpose()?;
-    let is_run = wanted == FoldScope::Due && view.run_of(root, cycle).is_some();
-    let what = match (is_run, archive.as_deref()) {
+    let cause = (wanted == FoldScope::Due).then(|| view.run_of(root, cycle)).flatten().map(|run| run.cause);
+    let what = match (cause.is_some(), archive.as_deref()) {
         (true, archive) => UsageSelection::AtRun(archive),
         (false, Some(archive)) => UsageSelection::WithLate(archive),
         (false, None) => UsageSelection::OnTime,
     };
     let fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
     let earlier = fold.earlier.iter().map(|bill| body(resources, view, root, cycle, bill.body_hash));
-    Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold })
+    let voided = cause.as_ref().and_then(|_| view.cycles(root).ok()?.bill_being_voided());
+    let voided = voided.map(|hash| body(resources, view, root, cycle, hash)).transpose()?;
+    Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold, cause, voided })
 }
 
 /// What of a bill is paid back, put beside it; no body where nothing is left of the bill.

@@ -360,14 +360,14 @@ fn fold(
         contents.push((ContentId { cycle, slot: slot_of(root.as_str()), hash }, bytes.into()));
         hash
     };
-    let is_refund = view.run_of(root, cycle).is_some_and(|run| matches!(run.cause, Cause::Refund(_)));
+    let cause = view.run_of(root, cycle).map(|run| run.cause);
     // What bodies are made of is let go before they are written: of a large customer each is gigabytes.
-    let (bodies, claimed): (Vec<BillBody>, _) = if is_refund {
-        (billing::refunded(resources, view, root, cycle)?.into_iter().collect(), None)
+    let (bodies, unpriced, claimed): (Vec<BillBody>, _, _) = if matches!(cause, Some(Cause::Refund(_))) {
+        (billing::refunded(resources, view, root, cycle)?.into_iter().collect(), None, None)
     } else {
         let mut source = billing::gather(resources, view, root, cycle, FoldScope::Due)?;
-        match computed(|| source.bills()) {
-            Ok(bodies) => (bodies, source.fold.run.take()),
+        match computed(|| source.documents()) {
+            Ok(own) => (own.bodies, own.unpriced, source.fold.run.take()),
             Err(why) => {
                 tracing::error!(%root, %cycle, why, "bills cannot be computed");
                 return Ok(Arc::new(failed(task, why)));
@@ -383,10 +383,9 @@ fn fold(
         let hash = BillHash { payer: body.payer, currency: body.currency, body_hash: keep(bytes, body_hash) };
         bills.push((hash, body.payable));
     }
-    bills.sort();
     let (bills, payables) = bills.into_iter().unzip();
     let archive = match claimed {
-        _ if is_refund => None,
+        _ if cause.is_some_and(|cause| !cause.rates_cycle()) => None,
         Some((_, archive)) => Some(archive),
         None => Some(view.archive(root, cycle).map_err(FoldUnavailable::Refused)?),
     };
@@ -394,7 +393,8 @@ fn fold(
         let hash = *blake3::hash(&archive).as_bytes();
         keep(archive, hash)
     });
-    let billed = BilledRoot { root: root.clone(), cycle, bills, payables, postings, run, archive, failure: None };
+    let billed =
+        BilledRoot { root: root.clone(), cycle, bills, payables, postings, run, archive, unpriced, failure: None };
     if let Err(why) = check_size(&billed) {
         contents.truncate(from);
         tracing::error!(%root, %cycle, why, "bills cannot be computed");
@@ -428,7 +428,8 @@ fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String>
 fn failed(task: &FoldTask, why: String) -> FoldOutcome {
     let (bills, payables, postings) = Default::default();
     let (root, cycle, run) = (task.root.clone(), task.cycle, task.run);
-    let billed = BilledRoot { root, cycle, bills, payables, postings, run, archive: None, failure: Some(why) };
+    let billed =
+        BilledRoot { root, cycle, bills, payables, postings, run, archive: None, unpriced: None, failure: Some(why) };
     FoldOutcome { digest: digest(&billed), billed, lacks_input: false }
 }
 

@@ -55,7 +55,11 @@ pub async fn push(
     let Some(epoch) = epoch else {
         let (mut rows, buffer) = list_of(rows).of(producer);
         let access = Access { customers: None, producers: &|_| true };
-        return Intake::prepare(context, &mut rows, buffer, access).await?.count().await;
+        return Intake::prepare(context, &mut rows, buffer, access)
+            .await?
+            .count()
+            .await
+            .map(|own| (own.verdicts, own.positions));
     };
     check_numbers(rows)?;
     let answers: Arc<Mutex<Answers>> = Arc::default();

@@ -178,9 +178,9 @@ impl MetaState {
         &self.tables.catalogues
     }
 
-    /// The newest version of a catalogue.
+    /// The newest version of a catalogue. One that was backdated behind another does not count.
     pub fn catalogue(&self, name: &str) -> Option<&CatalogueRow> {
-        self.tables.catalogues.iter().rfind(|row| row.name == name)
+        self.tables.catalogues.iter().filter(|row| row.name == name).max_by_key(|row| row.effective)
     }
 
     pub fn jobs(&self) -> &[Arc<JobRow>] {
@@ -374,7 +374,7 @@ impl MetaState {
     fn register(&mut self, register: &Register) -> Result<Outcome, Refusal> {
         let versions = self.tables.catalogues.iter().filter(|row| row.name == register.name);
         let (count, newest) = (versions.clone().count(), versions.last());
-        if let Some(newest) = newest.filter(|newest| newest.hash == register.hash) {
+        if let Some(newest) = self.catalogue(&register.name).filter(|newest| newest.hash == register.hash) {
             return Ok(Outcome { version: newest.version, ..unchanged() });
         }
         if count >= CATALOGUE_VERSIONS_MAX {

@@ -14,7 +14,7 @@ use super::payer::{Hold, Purchase};
 use super::storage::page::{PageId, StoredPayments};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
-use crate::base::time::Timestamp;
+use crate::base::time::{CycleId, Timestamp};
 
 /// A change of one slot's books.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +110,11 @@ pub enum SlotAction {
     /// An import has found no place for the entry, and leaves it to a person.
     LeaveEntry {
         id: Box<str>,
+    },
+    /// Removes a cycle's unpriced usage from the exception queue.
+    DismissUnpriced {
+        root: AccountId,
+        cycle: CycleId,
     },
 }
 
@@ -224,9 +229,10 @@ impl BooksCommand {
     /// The hierarchy that it names.
     pub fn root(&self) -> Option<&AccountId> {
         match &self.action {
-            SlotAction::Payer { root, .. } | SlotAction::Watch { root, .. } | SlotAction::Observe { root, .. } => {
-                Some(root)
-            }
+            SlotAction::Payer { root, .. }
+            | SlotAction::Watch { root, .. }
+            | SlotAction::Observe { root, .. }
+            | SlotAction::DismissUnpriced { root, .. } => Some(root),
             _ => None,
         }
     }

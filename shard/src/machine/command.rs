@@ -177,7 +177,7 @@ impl PlainBill {
 
     /// The same bill without a correction. A billing run then makes that.
     pub fn without_correction(&self) -> PlainBill {
-        let details = BillDetails { currency: self.currency(), postings: self.postings().to_vec(), correction: None };
+        let details = BillDetails { correction: None, ..self.details.as_deref().cloned().unwrap_or_default() };
         PlainBill { details: (details != BillDetails::default()).then(|| Arc::new(details)), ..self.clone() }
     }
 }
@@ -189,6 +189,8 @@ pub struct BillDetails {
     pub currency: Option<Currency>,
     pub postings: Vec<Posting>,
     pub correction: Option<PlainCorrection>,
+    /// The number of series without a charge.
+    pub unpriced: u32,
 }
 
 /// The correction of the cycle before for its late usage. It is issued right after the bill of the close.
@@ -278,7 +280,7 @@ pub struct FileProgress {
 pub struct BilledRoot {
     pub root: AccountId,
     pub cycle: CycleId,
-    /// One a (payer, currency), sorted by both.
+    /// One a (payer, currency), sorted by both. The credit note of a void comes before them.
     pub bills: Vec<BillHash>,
     /// What each of them asks for, in the same order.
     pub payables: Vec<Money>,
@@ -288,6 +290,8 @@ pub struct BilledRoot {
     pub run: Option<u64>,
     /// Hash of the counters that they were made of, which are kept beside them; a refund has none.
     pub archive: Option<Hash>,
+    /// The number of series without a charge, if a closed cycle was rated. From machine version 2 on.
+    pub unpriced: Option<u32>,
     /// Why there are none and can be none: then all else is empty, and the cut or the billing run is taken back.
     pub failure: Option<String>,
 }

@@ -485,7 +485,7 @@ impl View {
         let fixed = run.map(|run| &run.inputs).or(cut);
         let (version, contract) = self.inputs(row, cycle, fixed)?;
         let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
-        let billed = row.cycles.bills_of(cycle).chain(row.cycles.refunds_of(cycle));
+        let billed = row.cycles.rated_documents(cycle);
 
         // Yearly tiers also need the terms that other cycles were billed under.
         let year_terms = row.cycles.billed_terms(cycle).into_iter().map(|BilledTerms { first, inputs, brought }| {

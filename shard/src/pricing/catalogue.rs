@@ -13,6 +13,7 @@ use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use super::document_plan::{Audience, DiscountBase, PlanAnchor};
 use super::document_pool::{Attribution, PoolPeriod};
 use super::document_record::{EachRecord, SIZE};
+use super::fingerprint::Fingerprint;
 use super::hours::WeekHours;
 use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
 use super::order::Stage;
@@ -450,6 +451,7 @@ pub struct Catalogue {
     pub(super) first_meters: Vec<Option<MeterIndex>>,
     pub(super) yearly_prices: Vec<PriceIndex>,
     pub(super) sku_ranks: Vec<u32>,
+    pub(super) fingerprint: Fingerprint,
 }
 
 impl Catalogue {

@@ -15,6 +15,7 @@ use super::document::{CatalogueDocument, ConvertDocument, MatchDocument};
 use super::document_hours::HoursDocument;
 use super::document_pool::PoolPeriod;
 use super::document_price::PriceDocument;
+use super::fingerprint::Fingerprint;
 use super::hours::WeekHours;
 use super::limits::{DIVISOR_MAX, DIVISOR_MIN, ITEMS_MAX, NOT_FOR_MAX, SOURCES_MAX, YEARLY_PRICES_MAX};
 use super::order::{DEFAULT_ORDER, check_order};
@@ -163,6 +164,7 @@ impl Compiler<'_> {
             first_meters: Vec::new(),
             yearly_prices: Vec::new(),
             sku_ranks: Vec::new(),
+            fingerprint: Fingerprint::of(document),
         };
 
         // Index meters and SKUs, and link them to each other and to the free pools.

@@ -2,6 +2,7 @@
 //! A hierarchy's own terms live in `contract`; who pays which part of a shared ladder in `billing`.
 
 pub mod active;
+mod additions;
 pub mod aggregation;
 pub mod anchor;
 mod bill_index;
@@ -22,6 +23,7 @@ pub mod document_pool;
 pub mod document_price;
 pub mod document_record;
 pub mod fee;
+mod fingerprint;
 pub mod hours;
 pub mod limits;
 pub mod order;

@@ -63,7 +63,7 @@ pub async fn run(
     // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
     client.complete_plans(&mut placed, cycle).await?;
-    let bundle = fetch(&client, customer, None, cycle, false).await?;
+    let bundle = fetch(&client, customer, None, cycle, false).await?.rated()?;
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
     let own = choose(&placed, customer, cycle, out)?;
     let documents = Documents {
@@ -86,7 +86,7 @@ pub async fn run(
     let simulated = bundle.fold(documents)?;
 
     // What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
-    if bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
+    if bundle.bills.is_empty() || bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
         match client.estimate(customer, None, Some(cycle), proto::BillForm::Canonical).await {
             Ok(reply) => {
                 for bill in reply.bills.iter().filter(|bill| bill.kind != Kind::Correction.name()) {

@@ -1,21 +1,19 @@
 //! `bills estimate`, `show`, `list` and `explain`; what makes bills, and what proves them, have files of their own.
 
 use clap::{Args, Subcommand};
-use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::codec;
 use reckoner_shard::billing::explain::{Explanation, explain};
-use reckoner_shard::billing::view::BillView;
 use serde::Serialize;
 
+pub use super::bill_row::BillRow;
 use super::bill_table::{By, Envelope, headline, show_bill};
 use super::close;
 use super::invoice;
 use super::payer::check_payer;
 use super::summary::{SummaryRow, show_summaries, summary};
-use super::verify;
+use super::{on_demand, unpriced, verify};
 use crate::cli::Exit;
 use crate::cli::Globals;
 use crate::cli::output::{Out, count};
@@ -29,11 +27,18 @@ use crate::wire::bills::body_of;
 pub enum BillsCommand {
     /// Estimate the bill that will be issued if no more usage arrives
     Estimate(EstimateArguments),
-    /// Issue a bill for unbilled usage: an interim bill if the billing cycle is open, or a correction for late usage if
-    /// it is closed
+    /// Issue a bill for unbilled usage: an interim bill if the billing cycle is open, or a correction for late or newly
+    /// priced usage if it is closed
     Issue(close::IssueArguments),
     /// Issue a credit note against a bill, up to the amount that has not been credited yet
     Refund(close::RefundArguments),
+    /// Cancel a bill with a full credit note, and issue it again under corrected documents. Shows only a preview unless
+    /// you pass --confirm
+    Void(on_demand::VoidArguments),
+    /// Issue a one-off invoice with free lines
+    Create(on_demand::CreateArguments),
+    /// List the closed billing cycles that have usage without a charge, and bill or dismiss that usage
+    Unpriced(unpriced::UnpricedArguments),
     /// Show issued bills with their lines
     Show(ShowArguments),
     /// List a customer's bills
@@ -134,36 +139,15 @@ pub async fn run(command: BillsCommand, globals: &Globals, out: &Out) -> Result<
         BillsCommand::Estimate(arguments) => estimate(&arguments, &client().await?, out).await,
         BillsCommand::Issue(arguments) => close::issue(&arguments, &client().await?, out).await,
         BillsCommand::Refund(arguments) => close::refund(&arguments, &client().await?, out).await,
+        BillsCommand::Void(arguments) => on_demand::void(&arguments, &client().await?, out).await,
+        BillsCommand::Create(arguments) => on_demand::create(&arguments, &client().await?, out).await,
+        BillsCommand::Unpriced(arguments) => unpriced::run(&arguments, &client().await?, out).await,
         BillsCommand::Show(arguments) => show(&arguments, &client().await?, out).await,
         BillsCommand::List(arguments) => list(&arguments, &client().await?, out).await,
         BillsCommand::Explain(arguments) => explain_bill(&arguments, &client().await?, out).await,
         BillsCommand::Print(arguments) => invoice::run(&arguments, &client().await?, out).await,
         BillsCommand::Export(arguments) => verify::export(&arguments, &client().await?, out).await,
         BillsCommand::Verify(arguments) => verify::verify(&arguments, out),
-    }
-}
-
-/// A bill as `-o json` prints it: the envelope, the body as fields, and the canonical body in hexadecimal digits, which
-/// `simulate --billed` reads and whose BLAKE3 is `body_hash`.
-#[derive(Clone, Debug, Serialize)]
-pub struct BillRow {
-    #[serde(flatten)]
-    envelope: Envelope,
-    body_hash: String,
-    #[serde(flatten)]
-    bill: BillView,
-    body: String,
-}
-
-impl BillRow {
-    fn new(body: &BillBody, envelope: Envelope) -> BillRow {
-        let bytes = codec::encode(body);
-        BillRow { envelope, body_hash: hex(&codec::body_hash(&bytes)), bill: BillView::new(body), body: hex(&bytes) }
-    }
-
-    /// A bill that nobody issued.
-    pub fn simulated(body: &BillBody) -> BillRow {
-        BillRow::new(body, Envelope::simulated())
     }
 }
 

@@ -12,7 +12,8 @@ use serde::Serialize;
 
 use super::cycle_report::{self, SummaryArguments};
 use super::summary::{SummaryRow, show_summaries, summary};
-use crate::cli::output::Out;
+use super::unpriced;
+use crate::cli::output::{Out, count};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
@@ -53,7 +54,8 @@ pub struct IssueArguments {
     /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Billing cycle to bill, such as 2024-09. It can be the open cycle, or a closed cycle with late usage
+    /// Billing cycle to bill, such as 2024-09. It can be the open cycle, or a closed cycle with late or newly priced
+    /// usage
     #[arg(long)]
     pub cycle: CycleId,
 }
@@ -105,6 +107,7 @@ struct CloseReport {
     /// End of the grace that this close cut short.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_grace: Option<String>,
+    unpriced_series: u32,
 }
 
 pub async fn run(command: CyclesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
@@ -130,6 +133,7 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
             state: reply.state.clone(),
             bills,
             ended_grace,
+            unpriced_series: reply.unpriced_series,
         });
     } else {
         if !reply.bills.is_empty() {
@@ -141,6 +145,9 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
                  billed separately, as a correction"
             ));
         }
+    }
+    if reply.unpriced_series > 0 {
+        unpriced::warn(customer.as_str(), cycle, out);
     }
     if reply.state == "issued" && reply.bills.is_empty() {
         out.say(&format!(
@@ -164,9 +171,19 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
         let (customer, state) = (customer.to_string(), reply.state.clone());
-        out.json(&CloseReport { customer, cycle: *cycle, state, bills, ended_grace: None });
+        out.json(&CloseReport {
+            customer,
+            cycle: *cycle,
+            state,
+            bills,
+            ended_grace: None,
+            unpriced_series: reply.unpriced_series,
+        });
     } else if !reply.bills.is_empty() {
         show_summaries(&reply.bills, out);
+    }
+    if reply.unpriced_series > 0 {
+        unpriced::warn(customer.as_str(), *cycle, out);
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(bill)) => {
@@ -252,6 +269,9 @@ struct ClosedAll {
     bills: u64,
     left: Vec<LeftRow>,
     done: bool,
+    /// Absent if the cluster did not say, such as one of an older release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unpriced_customers: Option<usize>,
 }
 
 #[derive(Serialize)]
@@ -316,16 +336,17 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
     let left: Vec<LeftRow> = left.collect();
     // Whoever is left when a run breaks off was mostly just under way.
     for row in left.iter().filter(|_| broken.is_none()) {
-        let who = if row.customer.is_empty() {
-            crate::cli::output::count(row.customers as usize, "customer")
-        } else {
-            row.customer.clone()
-        };
+        let who =
+            if row.customer.is_empty() { count(row.customers as usize, "customer") } else { row.customer.clone() };
         out.warn(&format!("{who}: {}: {}", row.reason, row.detail));
     }
     let (customers, issued, bills, done) = (last.customers, last.issued, last.bills, last.done);
+    let unpriced_customers = if done { client.all_unpriced(Some(cycle)).await.ok().map(|all| all.len()) } else { None };
+    if let Some(customers @ 1..) = unpriced_customers {
+        unpriced::warn(&count(customers, "customer"), cycle, out);
+    }
     if out.is_json() {
-        out.json(&ClosedAll { cycle, customers, issued, bills, left, done });
+        out.json(&ClosedAll { cycle, customers, issued, bills, left, done, unpriced_customers });
     } else {
         out.line(&format!("{cycle}: {issued} of {customers} customers issued, {bills} bills"));
     }

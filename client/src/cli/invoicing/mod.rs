@@ -1,6 +1,7 @@
 //! Commands that close cycles, and show, verify, export and simulate bills.
 
 pub mod against;
+mod bill_row;
 pub mod bill_table;
 pub mod bills;
 pub mod close;
@@ -8,8 +9,10 @@ pub mod cycle_report;
 pub mod export;
 mod invoice;
 pub mod numbers;
+mod on_demand;
 mod payer;
 pub mod printed;
 pub mod simulate;
 mod summary;
+mod unpriced;
 pub mod verify;

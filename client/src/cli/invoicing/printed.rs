@@ -8,10 +8,13 @@ use serde::Deserialize;
 
 use crate::error::Error;
 use crate::files::bundle::unhex;
+use crate::files::unrated::find_unrated;
 
 /// What `read_billed` needs of a printed bill.
 #[derive(Deserialize)]
 struct PrintedBill {
+    #[serde(default)]
+    number: String,
     body: String,
 }
 
@@ -20,7 +23,7 @@ struct PrintedBills {
     bills: Vec<PrintedBill>,
 }
 
-/// Bills that `-o json` printed, back from their canonical bodies.
+/// Bills that `-o json` printed, back from their canonical bodies. Voided bills and one-off invoices are left out.
 pub fn read_billed(path: &Path) -> Result<Vec<BillBody>, Error> {
     let failed = |why: String| {
         Error::invalid(format!(
@@ -33,11 +36,13 @@ pub fn read_billed(path: &Path) -> Result<Vec<BillBody>, Error> {
         Ok(printed) => printed.bills,
         Err(error) => vec![serde_json::from_slice::<PrintedBill>(&text).map_err(|_| failed(error.to_string()))?],
     };
-    bills
+    let bodies: Vec<BillBody> = bills
         .iter()
         .map(|bill| {
             let bytes = unhex(&bill.body).ok_or_else(|| failed("a bill's body is not hexadecimal".to_owned()))?;
             codec::decode(&bytes).map_err(|error| failed(error.to_string()))
         })
-        .collect()
+        .collect::<Result<_, _>>()?;
+    let unrated = find_unrated(bills.iter().map(|bill| bill.number.as_str()).zip(&bodies));
+    Ok(bodies.into_iter().zip(unrated).filter_map(|(body, is_unrated)| (!is_unrated).then_some(body)).collect())
 }

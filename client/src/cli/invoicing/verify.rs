@@ -135,7 +135,7 @@ pub(super) async fn fetch(
         let bundle = fetch_once(client, customer, payer, cycle, as_billed).await?;
         // An issued bill stands as it is. An estimate moves while usage comes in: bills and counters that are not of
         // one moment are read again.
-        let moves = bundle.bills.iter().any(|bill| bill.status != "issued");
+        let moves = bundle.bills.iter().any(|bill| bill.issued_at_ns.is_none());
         if !moves || bundle.verify()?.iter().all(|verdict| verdict.equal) {
             return Ok(bundle);
         }

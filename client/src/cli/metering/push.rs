@@ -29,6 +29,7 @@ use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
 use crate::files::usage::{Row, UsageReader};
 use crate::files::written::RecordTexts;
+use crate::intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 use crate::proto;
 
 /// Whose records those are that nobody names a producer for: the same for all files, so that a record is known in each.
@@ -58,6 +59,9 @@ struct PushReport {
     unreadable: u64,
     /// By line; at most 10,000.
     problems: Vec<Problem>,
+    /// The first few kinds of usage that no SKU matches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unpriced: Vec<UnpricedKind>,
     /// Why the file was not read to its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     stopped: Option<String>,
@@ -193,7 +197,12 @@ fn producer(input: &Input, arguments: &PushArguments, known_by: KnownBy) -> Resu
 /// again in the repaired file.
 fn send_nothing(input: &Input, producer: ProducerId, survey: Survey, out: &Out) -> Exit {
     let unreadable = survey.problems.count();
-    let read = Feed { records: survey.records.saturating_sub(unreadable), unreadable, stopped: survey.stopped };
+    let read = Feed {
+        records: survey.records.saturating_sub(unreadable),
+        unreadable,
+        stopped: survey.stopped,
+        unpriced: Vec::new(),
+    };
     let sender = Sender { producer, known_by: survey.known_by, epoch: None };
     report(input, &sender, &read, Totals::default(), survey.problems, None, out)
 }
@@ -250,6 +259,7 @@ struct Feed {
     records: u64,
     unreadable: u64,
     stopped: Option<Error>,
+    unpriced: Vec<UnpricedKind>,
 }
 
 /// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
@@ -280,6 +290,7 @@ async fn feed(
             }
         }
         if window.is_empty() {
+            feed.unpriced = feeder.unpriced.iter().take(UNPRICED_LISTED).map(|own| (**own).clone().into()).collect();
             return Ok(());
         }
         let valid = window.iter().filter_map(|row| row.record.as_ref().ok()?.as_ref().ok());
@@ -331,7 +342,10 @@ fn report(
     if let Some(error) = &read.stopped {
         out.error(error);
     }
-    let Feed { records, unreadable, stopped } = read;
+    let Feed { records, unreadable, stopped, unpriced } = read;
+    for usage in unpriced {
+        out.warn(&format!("unpriced usage: no SKU matches {usage}; add a SKU to the catalogue, or it is not charged"));
+    }
     let is_good = problems.count() == 0 && stopped.is_none();
     let is_forgotten = problems.has(&Reason::IdTooOld.code());
 
@@ -349,6 +363,7 @@ fn report(
             refused: totals.refused,
             unreadable: *unreadable,
             problems: problems.into_list(),
+            unpriced: unpriced.clone(),
             stopped: broken.or(stopped.as_ref()).map(ToString::to_string),
         });
     } else {

@@ -201,8 +201,9 @@ impl AccountReader<'_> {
 
         // An open cycle is told as it stands now, unless it is asked for as its latest bill knew it.
         let cycles = read.view.cycles(&root)?;
-        let is_live = cycle
-            .is_some_and(|own| own >= cycles.open && !(request.as_billed && cycles.bills_of(own).next().is_some()));
+        let is_live = cycle.is_some_and(|own| {
+            own >= cycles.open && !(request.as_billed && cycles.rated_documents(own).next().is_some())
+        });
         let archived = match cycle.filter(|_| !is_live) {
             Some(cycle) => counters::billed_counters(self.0, &read.view, &root, cycle).await?,
             None => None,
@@ -305,7 +306,7 @@ fn billed_by(
     cycle: CycleId,
 ) -> Result<Option<(CatalogueVersion, Option<ContractVersion>)>, ApiError> {
     let (tree, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
-    let runs = cycles.bills_of(cycle).filter_map(|(run, _)| run).filter(|run| run.interim);
+    let runs = cycles.bills_of(cycle).filter_map(|(run, _)| run).filter(|run| run.interim && run.cause.rates_cycle());
     let Some(inputs) = runs.last().map(|run| &run.inputs).filter(|_| cycles.find(cycle).is_none()) else {
         return Ok(None);
     };

@@ -38,7 +38,7 @@ impl CatalogueReader<'_> {
         let state = self.0.meta.state();
         let wanted =
             |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);
-        let row = state.catalogues().iter().rfind(wanted).ok_or_else(|| {
+        let row = state.catalogues().iter().filter(wanted).max_by_key(|row| row.effective).ok_or_else(|| {
             let version = if request.version == 0 { String::new() } else { format!(" version {}", request.version) };
             let detail = format!(
                 "there is no catalogue '{}'{version}; list the catalogues to see their names and versions",

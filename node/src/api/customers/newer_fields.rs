@@ -1,10 +1,8 @@
 //! Keeps documents with new fields out of a cluster that still has nodes of an older release. Those could not read
 //! them.
 
-use reckoner_shard::billing::bill::FIRST_MACHINE;
-
+use crate::apply::upgrade::is_upgraded;
 use crate::base::error::ApiError;
-use crate::drive::admin::versions;
 use crate::routing::context::Context;
 
 /// The fields that came with machine version 2: as canonical JSON has them, and as people know them.
@@ -26,14 +24,7 @@ const FIELDS: &[(&str, &str)] = &[
 pub async fn check(context: &Context, documents: &[&[u8]]) -> Result<(), ApiError> {
     let is_used = |json: &str| documents.iter().any(|own| str::from_utf8(own).is_ok_and(|own| own.contains(json)));
     let Some((_, field)) = FIELDS.iter().find(|(json, _)| is_used(json)) else { return Ok(()) };
-
-    // A shard switches only when every node can follow, so it can answer while a node is down.
-    for shard in context.shards.all() {
-        if shard.view(None).await.is_ok_and(|read| read.view.machine > FIRST_MACHINE) {
-            return Ok(());
-        }
-    }
-    if versions::supported_by_all(context).await > Some(FIRST_MACHINE) {
+    if is_upgraded(context).await {
         return Ok(());
     }
     Err(ApiError::unavailable(format!(

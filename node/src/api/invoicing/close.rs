@@ -24,12 +24,13 @@ use super::issued;
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::drive::admin::versions;
+use crate::replica::actor::Read;
 use crate::routing::context::Context;
 use crate::routing::recall;
 use crate::routing::shard_client::{self, Freshness};
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How often a refund checks whether its shard has switched to a newer machine version.
 const UPGRADE_INTERVAL: Duration = Duration::from_millis(100);
@@ -72,17 +73,7 @@ pub async fn refund(
     let root = wire::account_in(&request.customer)?;
     let amount = request.amount.parse::<Money>();
     let amount = amount.map_err(|error| ApiError::invalid(format!("amount '{}': {error}", request.amount)))?;
-    let slot = slot_of(root.as_str());
-    let shard = shard_client::shard_of(context, slot)?;
-    let mut read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
-    // Right after an upgrade the shard is about to switch to newer rules. A refund cannot be corrected, so it waits.
-    while read.view.machine < context.machine && Some(read.view.machine) < versions::supported_by_all(context).await {
-        if Instant::now() + UPGRADE_INTERVAL >= deadline {
-            return Err(ApiError::unavailable("the shard is being upgraded, so no credit note was issued; try again"));
-        }
-        sleep(UPGRADE_INTERVAL).await;
-        read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
-    }
+    let read = read_upgraded(context, &root, deadline).await?;
     let bill = issued::by_number(context, &read.view, &root, &request.number).await?;
     if bill.kind == Kind::Refund {
         let detail = format!("{} is a credit note and cannot be refunded; specify the original bill", request.number);
@@ -104,8 +95,28 @@ pub async fn refund(
     made(context, &root, bill.cycle, &run, deadline).await
 }
 
+/// Reads a customer. Right after an upgrade its shard is about to switch to newer rules, and a credit note cannot be
+/// corrected, so the read waits for that.
+pub(super) async fn read_upgraded(
+    context: &Arc<Context>,
+    root: &AccountId,
+    deadline: Instant,
+) -> Result<Read, ApiError> {
+    let slot = slot_of(root.as_str());
+    let shard = shard_client::shard_of(context, slot)?;
+    let mut read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
+    while read.view.machine < context.machine && Some(read.view.machine) < versions::supported_by_all(context).await {
+        if Instant::now() + UPGRADE_INTERVAL >= deadline {
+            return Err(ApiError::unavailable("the shard is being upgraded, so nothing was issued; try again"));
+        }
+        sleep(UPGRADE_INTERVAL).await;
+        read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
+    }
+    Ok(read)
+}
+
 /// Proposes a cut or a billing run, and waits for its bills until `deadline`.
-async fn made(
+pub(super) async fn made(
     context: &Arc<Context>,
     root: &AccountId,
     cycle: CycleId,
@@ -154,6 +165,7 @@ async fn made(
         let out = |state: &str, bills| CloseReply {
             state: state.to_owned(),
             bills,
+            unpriced_series: view.unpriced_series(root, cycle),
             grace_until_ns: grace_end(view, root, cycle).filter(|_| ended_grace),
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
         };
@@ -180,7 +192,7 @@ async fn made(
             let asked = cycles
                 .off_cycle_of(cycle)
                 .map(|own| &own.run)
-                .find(|own| Some(own.index) == run && own.cause == Cause::Asked);
+                .find(|own| Some(own.index) == run && own.cause.takes_late_usage());
             for follower in later.filter(|own| asked.is_some_and(|asked| (own.at, own.index) > (asked.at, asked.index)))
             {
                 let all = issued::of_cycle(context, view, root, follower.cycle).await?;

@@ -34,10 +34,17 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
         (number, _) => vec![issued::by_number(context, &read.view, &root, number).await?],
     };
 
+    // A one-off invoice is explained by its number, so that it does not hide the cycle's estimate.
+    if request.number.is_empty()
+        && found.iter().all(|bill| matches!(bill.kind, Kind::Refund | Kind::Void | Kind::OneOff))
+    {
+        found.clear();
+    }
+
     // Of several bills of a payer that of the close, else the latest.
     found.sort_by_key(|bill| {
-        let is_refund = bill.kind == Kind::Refund;
-        (is_refund, bill.kind != Kind::Anniversary, std::cmp::Reverse(bill.envelope.number))
+        let is_aside = bill.is_voided || matches!(bill.kind, Kind::Refund | Kind::Void | Kind::OneOff);
+        (is_aside, !matches!(bill.kind, Kind::Anniversary | Kind::Reissue), std::cmp::Reverse(bill.envelope.number))
     });
     let mut payers = BTreeSet::new();
     found.retain(|bill| payers.insert(bill.envelope.payer.clone()));

@@ -1,14 +1,17 @@
-//! The invoices service: calls that issue a further document for an issued bill.
+//! The invoices service: credit notes for one line, voids, one-off invoices and unpriced usage.
 
 use std::sync::Arc;
 
 use reckoner_client::proto::rpc::invoices::Invoices;
-use reckoner_client::proto::{CloseReply, RefundLineRequest, RefundRequest};
+use reckoner_client::proto::{
+    CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListUnpricedReply, ListUnpricedRequest,
+    RefundLineRequest, RefundRequest, UnpricedCycle, VoidRequest,
+};
 use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
 
 use super::bills::deadline_of;
-use super::close;
+use super::{close, one_off, unpriced, void};
 use crate::routing::context::Context;
 
 /// The service of changes to issued invoices.
@@ -21,5 +24,29 @@ impl Invoices for InvoicesService {
         let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
         let request = RefundRequest { customer, number, amount, reason, reference };
         Ok(Response::new(close::refund(&self.0, (request, Some(line)), deadline).await?))
+    }
+
+    async fn void(&self, request: Request<VoidRequest>) -> Result<Response<IssuedReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        Ok(Response::new(void::void(&self.0, request.into_inner(), deadline).await?))
+    }
+
+    async fn create(&self, request: Request<CreateInvoiceRequest>) -> Result<Response<IssuedReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        Ok(Response::new(one_off::create(&self.0, request.into_inner(), deadline).await?))
+    }
+
+    async fn list_unpriced(
+        &self,
+        request: Request<ListUnpricedRequest>,
+    ) -> Result<Response<ListUnpricedReply>, Status> {
+        Ok(Response::new(unpriced::list(&self.0, request.into_inner()).await?))
+    }
+
+    async fn dismiss_unpriced(
+        &self,
+        request: Request<DismissUnpricedRequest>,
+    ) -> Result<Response<UnpricedCycle>, Status> {
+        Ok(Response::new(unpriced::dismiss(&self.0, request.into_inner()).await?))
     }
 }

@@ -10,7 +10,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, bill_number};
 use reckoner_shard::billing::codec::{self, CodecError};
-use reckoner_shard::billing::cycle::{BillingRun, IssuedBill, Status};
+use reckoner_shard::billing::cycle::{IssuedBill, Status};
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::overview::Overview;
 use reckoner_shard::billing::pro_forma::{of_group, terms_of};
@@ -33,8 +33,15 @@ pub struct IssuedBillRow {
     /// The entry of its billing run; `None` where the close made it.
     pub run: Option<u64>,
     pub envelope: IssuedBill,
+    pub is_voided: bool,
     /// Its body, where that came with it from a page of history.
     body: Option<bytes::Bytes>,
+}
+
+impl IssuedBillRow {
+    fn status(&self) -> &'static str {
+        if self.is_voided { "voided" } else { "issued" }
+    }
 }
 
 /// The number of a bill as people write it: the payer and a count.
@@ -51,10 +58,11 @@ pub async fn of_cycle(
     cycle: CycleId,
 ) -> Result<Vec<IssuedBillRow>, Refusal> {
     let CyclesWith { cycles, mut in_page } = history::cycles_with(context, view, root, cycle).await?;
+    let voided = cycles.voided_bills(cycle);
     let issued = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(run, bill)| {
-        let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
+        let (kind, is_voided) = (bill.kind(run), voided.contains(&bill.key()));
         let body = in_page.remove(&bill.body_hash).map(Into::into);
-        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), body }
+        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), is_voided, body }
     });
     Ok(issued.collect())
 }
@@ -167,11 +175,12 @@ pub async fn estimate(
     payer: &str,
     cycle: Option<CycleId>,
 ) -> Result<Vec<(Kind, BillBody)>, ApiError> {
-    // A closed cycle is folded again only for what came late; a credit that became free meanwhile does not reopen it.
+    // A closed cycle is folded again only for late or unpriced usage; a credit that became free does not reopen it.
     let cycles = read.view.cycles(root)?;
     let is_final = |cycle: CycleId| {
         let is_issued = cycles.status(cycle, read.view.stamp) == Status::Issued;
-        is_issued && !cycles.late.contains_key(&cycle) && !read.view.is_busy(root).unwrap_or(false)
+        let may_have_more = cycles.late.contains_key(&cycle) || read.view.unpriced_series(root, cycle) > 0;
+        is_issued && !may_have_more && !read.view.is_busy(root).unwrap_or(false)
     };
     if cycle.is_some_and(is_final) {
         return Ok(Vec::new());
@@ -235,7 +244,7 @@ pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill
     Bill {
         number: number_of(envelope),
         invoice_number: envelope.invoice_number.as_deref().unwrap_or_default().to_owned(),
-        status: "issued".to_owned(),
+        status: bill.status().to_owned(),
         kind: bill.kind.name().to_owned(),
         issued_at_ns: Some(envelope.issued_at.0),
         previous_hash: if first { bytes::Bytes::new() } else { envelope.previous.to_vec().into() },
@@ -258,7 +267,7 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
     let (status, payable, lines) = match bytes.map_err(|why| unavailable(bill, &why))? {
         Some(bytes) => {
             let Overview { payable, lines } = decode(context, bill, bytes, Overview::read).await?;
-            ("issued", payable.digits(bill.envelope.currency), lines)
+            (bill.status(), payable.digits(bill.envelope.currency), lines)
         }
         None => ("lost", String::new(), 0),
     };
@@ -312,7 +321,14 @@ mod tests {
             hash: [0; 32],
             invoice_number: None,
         };
-        IssuedBillRow { cycle: "2024-09".parse().unwrap(), kind: Kind::Anniversary, run: None, envelope, body: None }
+        IssuedBillRow {
+            cycle: "2024-09".parse().unwrap(),
+            kind: Kind::Anniversary,
+            run: None,
+            envelope,
+            is_voided: false,
+            body: None,
+        }
     }
 
     #[test]

@@ -180,10 +180,13 @@ async fn sums_of(
             Currency::new(&bill.currency).ok().zip(bill.payable.parse::<Money>().ok()).ok_or_else(lost)?;
         let own = sums.entry((bill.payer.clone(), currency)).or_default();
         own.billed.0 += payable.0;
-        if bill.kind != "refund" && !has_close.contains(&bill.payer) {
+        if bill.status == "voided" || matches!(&*bill.kind, "refund" | "void") {
+            continue;
+        }
+        if !has_close.contains(&bill.payer) {
             own.bill = bill.number;
         }
-        has_close.extend((bill.kind == "anniversary").then_some(bill.payer));
+        has_close.extend(matches!(&*bill.kind, "anniversary" | "reissue").then_some(bill.payer));
     }
     offload
         .run(move || {

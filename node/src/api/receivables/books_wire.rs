@@ -54,6 +54,11 @@ pub async fn slots_from(context: &Arc<Context>, first: u16) -> Result<(Arc<View>
     Ok((view, slots))
 }
 
+/// The slot at which the page of a token begins.
+pub fn first_slot(token: &str) -> Result<u16, ApiError> {
+    if token.is_empty() { Ok(0) } else { token.parse().map_err(|_| wire::no_token(&format!("{token:.40}"))) }
+}
+
 /// The token of the page that begins behind a slot.
 pub fn token_after(slot: Slot) -> String {
     Some(slot.0 + 1).filter(|next| *next < SLOTS).map(|next| next.to_string()).unwrap_or_default()

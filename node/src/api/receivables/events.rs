@@ -13,7 +13,7 @@ use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::event;
-use reckoner_shard::books::event_text::EVENT_TYPES;
+use reckoner_shard::books::event_text::event_types;
 use reckoner_shard::books::watch::{Watch, WatchRule};
 use reckoner_shard::machine::state::unknown_root;
 use reckoner_shard::placement::{SLOTS, slot_of};
@@ -223,15 +223,13 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
 }
 
 fn check_types(types: &[String]) -> Result<(), ApiError> {
-    if types.len() > EVENT_TYPES.len() {
+    let known = event_types();
+    if types.len() > known.len() {
         return Err(ApiError::invalid(format!("too many event types ({}); list each type only once", types.len())));
     }
-    let unknown = types.iter().find(|pattern| !EVENT_TYPES.iter().any(|name| names_type(pattern, name)));
+    let unknown = types.iter().find(|pattern| !known.iter().any(|name| names_type(pattern, name)));
     unknown.map_or(Ok(()), |pattern| {
-        Err(ApiError::invalid(format!(
-            "'{pattern:.40}' is not an event type; the types are {}",
-            EVENT_TYPES.join(", ")
-        )))
+        Err(ApiError::invalid(format!("'{pattern:.40}' is not an event type; the types are {}", known.join(", "))))
     })
 }
 

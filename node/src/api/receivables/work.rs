@@ -8,7 +8,7 @@ use reckoner_client::proto::{
     ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
 };
 use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::time::{HOUR, Timestamp};
+use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::books::bank_entry::EntryStage;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::PaymentId;
@@ -19,9 +19,8 @@ use reckoner_shard::books::payment::PaymentState;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
-use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
+use super::books_wire::{PAGE_ROWS, first_slot, means_out, optional, payment_out, slots_from, token_after};
 use crate::api::invoicing::numbers;
-use crate::api::wire;
 use crate::bank::span::{self, KnownSpan};
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -179,6 +178,7 @@ pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply,
             reply.next_page_token = token_after(slot);
             let Some(data) = view.slot(slot) else { continue };
             reply.tasks.extend(of_payers(&context, &view, data, now)?);
+            reply.tasks.extend(data.unpriced_cycles().map(of_unpriced));
             for (mark, task) in of_slot(state.commerce(), data, now) {
                 if mark.as_ref().is_none_or(|mark| !told.contains(mark)) {
                     told.extend(mark);
@@ -198,12 +198,16 @@ pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply,
     workers::run(workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
 }
 
-fn first_slot(token: &str) -> Result<u16, ApiError> {
-    if token.is_empty() { Ok(0) } else { token.parse().map_err(|_| wire::no_token(&format!("{token:.40}"))) }
-}
-
 fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Task {
     Task { kind: kind.to_owned(), subject: subject.into(), detail: detail.into(), ..Task::default() }
+}
+
+fn of_unpriced((customer, cycle, series): (&AccountId, CycleId, u32)) -> Task {
+    let detail = format!(
+        "the cycle was closed with {series} unpriced usage series; add the missing SKUs to its catalogue version and run \
+         'bills unpriced --issue', or run 'bills unpriced --cycle {cycle} --dismiss' to leave the usage uncharged"
+    );
+    Task { customer: customer.to_string(), ..task("unpriced", cycle.to_string(), detail) }
 }
 
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {

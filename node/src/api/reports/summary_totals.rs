@@ -66,7 +66,8 @@ impl CustomerTotals {
             return own.amounts.previous += payable.0;
         }
         own.amounts.billed += payable.0;
-        if bill.kind != Kind::Refund && !matches!(own.bill, Some((Kind::Anniversary, _))) {
+        let has_main_bill = matches!(own.bill, Some((Kind::Anniversary | Kind::Reissue, _)));
+        if bill.kind == Kind::Reissue || !has_main_bill && !matches!(bill.kind, Kind::Refund | Kind::Void) {
             own.bill = Some((bill.kind, bill.number));
         }
     }

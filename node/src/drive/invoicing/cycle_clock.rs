@@ -461,6 +461,7 @@ mod tests {
                 postings: Vec::new(),
                 run: None,
                 archive: None,
+                unpriced: None,
                 failure: None,
             };
             Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })

@@ -206,6 +206,9 @@ async fn activate(
     catalogues: &[(CatalogueName, Vec<CatalogueVersion>)],
 ) -> Result<(), ApiError> {
     for (name, versions) in catalogues {
+        // A backdated version is listed by its first cycle, but must be activated in its turn.
+        let mut versions = Vec::from_iter(versions);
+        versions.sort_by_key(|known| known.version);
         let activate = versions.iter().map(|known| Command::ActivateCatalogue {
             name: name.clone(),
             version: known.version,
@@ -213,7 +216,15 @@ async fn activate(
             effective: known.effective,
         });
         let commands: Vec<Command> = activate.collect();
-        refused(shard_client::execute(context, shard, &commands).await?.0)?;
+
+        // A new shard rejects a backdated version until it has switched to machine version 2. Later versions must wait.
+        let has_backdated = !versions.is_sorted_by_key(|known| known.effective);
+        for part in commands.chunks(if has_backdated { 1 } else { usize::MAX }) {
+            refused(shard_client::execute(context, shard, part).await?.0).map_err(|refusal| match refusal.reason {
+                Reason::EffectiveTooEarly if has_backdated => ApiError::unavailable(refusal.detail),
+                _ => ApiError::Refused(refusal),
+            })?;
+        }
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use reckoner_client::batch::buffer::{BufferedRecord, RecordBuffer};
 use reckoner_client::intake::packing::{ACCEPTED, RoutedRecord, Share};
 use reckoner_client::intake::records::{RecordBody, RecordHead, Records};
+use reckoner_client::intake::unpriced::UNPRICED_LISTED;
 use reckoner_client::positions::Positions;
 use reckoner_client::proto::Position;
 use reckoner_shard::base::id::{ShardId, Slot};
@@ -56,7 +57,16 @@ pub struct Intake<'a> {
     verdicts: Vec<Verdict>,
     /// Records that this node has rejected. Shards report their own rejections to the metrics.
     rejected: Vec<u32>,
+    unpriced: Vec<Dimensions>,
     deadline: Instant,
+}
+
+/// The result of a request.
+pub struct IntakeResult {
+    pub verdicts: Vec<Verdict>,
+    pub positions: Vec<Position>,
+    /// The first few kinds of usage that have no price.
+    pub unpriced: Vec<Dimensions>,
 }
 
 /// A routed record, and the catalogue if a newer version of it could change the record.
@@ -78,9 +88,10 @@ impl<'a> Intake<'a> {
         access: Access<'a>,
     ) -> Result<Intake<'a>, ApiError> {
         let (count, deadline) = (records.count(), Instant::now() + PATIENCE);
-        let (meters, ready, rejected) = Default::default();
+        let (meters, ready, rejected, unpriced) = Default::default();
         let (buffer, verdicts) = (Arc::new(buffer), vec![ACCEPTED; count]);
-        let mut intake = Intake { context, records, access, buffer, meters, ready, verdicts, rejected, deadline };
+        let mut intake =
+            Intake { context, records, access, buffer, meters, ready, verdicts, rejected, unpriced, deadline };
         intake.route((0..count as u32).collect(), false).await?;
         Ok(intake)
     }
@@ -95,7 +106,7 @@ impl<'a> Intake<'a> {
     }
 
     /// Counts the records. Returns a verdict for each, and one log position for each shard.
-    pub async fn count(mut self) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+    pub async fn count(mut self) -> Result<IntakeResult, ApiError> {
         let mut positions = Positions::default();
         while !self.ready.is_empty() {
             let (again, misrouted) = self.send(&mut positions).await?;
@@ -109,7 +120,7 @@ impl<'a> Intake<'a> {
             }
         }
         self.report_rejections();
-        Ok((self.verdicts, positions.to_vec()))
+        Ok(IntakeResult { verdicts: self.verdicts, positions: positions.to_vec(), unpriced: self.unpriced })
     }
 
     /// Sends what is ready. Returns the records to send again, and those that may have been sent to the wrong place.
@@ -265,12 +276,16 @@ impl<'a> Intake<'a> {
     ) -> Result<MeterIndex, Refusal> {
         let at = record.dimensions as usize;
         self.meters.resize(self.meters.len().max(at + 1), None);
-        let Dimensions { service, usage_type, operation, region, .. } = &**buffer.dimensions(record);
+        let usage @ Dimensions { service, usage_type, operation, region, .. } = &**buffer.dimensions(record);
         let found = match &self.meters[at] {
             Some((known, meter)) if Arc::ptr_eq(known, catalogue) => Ok(*meter),
             // Attributes do not choose the meter. The shard rejects those that the meter lacks.
             _ => catalogue.meter_of::<&str, &str>(service, usage_type, operation, region, &[]).inspect(|meter| {
                 self.meters[at] = Some((catalogue.clone(), *meter));
+                let has_room = self.unpriced.len() < UNPRICED_LISTED && !self.unpriced.contains(usage);
+                if has_room && routes::is_unpriced(self.context, catalogue, *meter, usage) {
+                    self.unpriced.push(usage.clone());
+                }
             }),
         };
         let detail = match (found, named) {

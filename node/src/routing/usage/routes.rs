@@ -9,7 +9,8 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex};
+use reckoner_shard::usage::series::Dimensions;
 
 use super::route_cache::{Destination, Route};
 use crate::base::error::ApiError;
@@ -43,9 +44,17 @@ pub async fn look_up(
 
 /// Whether no later version of this catalogue has been registered, as far as this node knows.
 pub fn is_newest(context: &Context, catalogue: &Catalogue) -> bool {
-    let state = context.meta.state();
-    let newest = state.catalogues().iter().rfind(|row| row.name == catalogue.name.as_str());
-    newest.is_some_and(|row| row.hash[..] == catalogue.hash)
+    context.meta.state().catalogue(catalogue.name.as_str()).is_some_and(|row| row.hash[..] == catalogue.hash)
+}
+
+/// Whether usage has no price. A cached route may have an old `catalogue`, so the newest version has the last word.
+pub fn is_unpriced(context: &Context, catalogue: &Catalogue, meter: MeterIndex, usage: &Dimensions) -> bool {
+    let in_newest = || {
+        let hash = Hash::try_from(&context.meta.state().catalogue(catalogue.name.as_str())?.hash[..]).ok()?;
+        let newest = context.catalogues.catalogue(&hash)?;
+        Some(newest.lacks_price(newest.meter_by_id(catalogue.meter(meter).id.as_str())?, usage))
+    };
+    catalogue.lacks_price(meter, usage) && in_newest().unwrap_or(true)
 }
 
 async fn ask(context: &Arc<Context>, accounts: &[AccountId], fresh: bool) -> Result<Vec<Option<Arc<Route>>>, ApiError> {

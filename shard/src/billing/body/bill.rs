@@ -18,6 +18,9 @@ use crate::usage::series::SeriesKey;
 /// The first version of the machine's behaviour.
 pub const FIRST_MACHINE: u32 = 1;
 
+/// The start of the clause ids on a one-off invoice.
+pub(crate) const ONE_OFF_PREFIX: &str = "one-off-";
+
 /// What one payer owes for one cycle in one currency.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BillBody {
@@ -323,6 +326,13 @@ impl Line {
             Source::Rounding => LineKind::Rounding,
             Source::Refund { .. } => LineKind::Refund,
         }
+    }
+
+    /// Whether it is a charge of a one-off invoice.
+    pub fn is_one_off(&self) -> bool {
+        let has_prefix =
+            matches!(&self.source, Source::Clause { clause, .. } if clause.as_str().starts_with(ONE_OFF_PREFIX));
+        has_prefix && self.stage == Stage::Fees && self.quantity.is_some()
     }
 
     /// Whether its rate is a share of an amount, and not a price per unit.

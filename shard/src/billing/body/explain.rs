@@ -230,6 +230,10 @@ fn sentence(body: &BillBody, line: &Line) -> String {
                 "{start}: subscription {subscription} {what} {quantity} {unit} of fee {fee} at {rate} {span} ({contract}, {catalogue})"
             )
         }
+        Source::Clause { text, .. } if line.is_one_off() => {
+            let (quantity, rate) = (line.quantity.unwrap_or_default(), line.rate.unwrap_or_default());
+            format!("{start}: one-off charge \"{text}\", {quantity} at {rate} {}", body.priced_in())
+        }
         Source::Clause { clause, text, .. } => {
             let contract = if body.is_on_earlier_terms(line) { "as it was paid".to_owned() } else { contract_of(body) };
             let what = if text.as_ref() == clause.as_str() { String::new() } else { format!(" \"{text}\"") };

@@ -4,17 +4,17 @@
 //! choice of it, and are numbered like any other. Refunds alone are no part of what a cycle's bills sum to.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::cycle::{
     BillHash, BillingRun, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Posting, Step, check_bills, post,
 };
-use super::kind::{Cause, Kind, REFUND_TEXT_MAX, Refund};
+use super::kind::Cause;
 use crate::base::hash::Hash;
-use crate::base::id::Currency;
-use crate::base::money::{Money, SCALE};
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Period, Timestamp};
-use crate::base::wide::power_of_ten;
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 
 /// Billing runs with bills of one hierarchy that are in memory: a hundred a day. They leave with their cycle.
@@ -58,14 +58,16 @@ impl Cycles {
                 format!("the bills of cycle {} are being computed; try again after they are issued", running.cycle);
             return refuse(Reason::CloseOldestFirst, detail);
         }
-        if let Cause::Refund(refund) = &run.cause
-            && let Some(known) = self.refunded(cycle, refund)?
-        {
+        if let Some(known) = self.repeated(cycle, &run.cause)? {
             return Ok(Step { now: known, changed: false });
         }
 
         // What was bought in the running cycle does not wait until the one before is closed.
-        let last = if run.cause == Cause::Purchases { self.open.next() } else { self.open };
+        let last = match run.cause {
+            Cause::Purchases | Cause::Void(_) | Cause::OneOff(_) => self.open.next(),
+            Cause::Refund(_) if run.inputs.machine > FIRST_MACHINE => self.open.next(),
+            _ => self.open,
+        };
         if cycle < self.first || cycle > last {
             let detail = match cycle < self.first {
                 true => format!("cycle {cycle} cannot be billed, because the customer's first cycle is {}", self.first),
@@ -81,7 +83,7 @@ impl Cycles {
             return refuse(Reason::CloseOldestFirst, detail);
         }
         self.check_due(&run)?;
-        if !matches!(run.cause, Cause::Refund(_)) {
+        if run.cause.rates_cycle() && !matches!(run.cause, Cause::Void(_)) {
             self.check_billable(cycle, run.at)?;
         }
         if self.off_cycle.len() >= OFF_CYCLE_MAX {
@@ -95,15 +97,14 @@ impl Cycles {
         // Record the progress, so that the same cause does not start a second run.
         match run.cause {
             // A cycle whose cut was taken back counts again, and what came late meanwhile is billed after its close.
-            Cause::Asked | Cause::Late if run.interim => {}
-            Cause::Asked | Cause::Late => drop(self.late.remove(&cycle)),
+            _ if run.cause.takes_late_usage() && !run.interim => drop(self.late.remove(&cycle)),
             Cause::Day(day) => self.schedule.day = day,
             Cause::Purchases => {
                 let contract = run.inputs.contract.as_ref().map_or(0, |(version, _)| *version);
                 self.schedule.purchases = Some((contract, self.day_of(run.at)));
             }
             Cause::Shortfall => self.schedule.shortfall = Some(cycle),
-            Cause::Spend(_) | Cause::Refund(_) => {}
+            _ => {}
         }
         self.run = Some(run.clone());
         Ok(Step { now: run, changed: true })
@@ -131,6 +132,8 @@ impl Cycles {
         };
         match &run.cause {
             Cause::Asked | Cause::Late if run.interim => Ok(()),
+            // Prices were added to the cycle's catalogue version.
+            Cause::Asked if self.find(cycle).is_some_and(|cut| *cut.inputs != run.inputs) => Ok(()),
             Cause::Asked | Cause::Late => {
                 let late = self.late.get(&cycle).copied().unwrap_or_default();
                 if late.records == 0 || !(run.cause == Cause::Asked || late.due) {
@@ -163,61 +166,9 @@ impl Cycles {
                 Ok(())
             }
             Cause::Refund(refund) => self.check_refund(cycle, refund),
+            Cause::Void(_) => Ok(()),
+            Cause::OneOff(one_off) => counts("one-off invoices").and_then(|()| one_off.check()),
         }
-    }
-
-    /// The refund of that reference, where it was made before.
-    fn refunded(&self, cycle: CycleId, refund: &Refund) -> Result<Option<BillingRun>, Refusal> {
-        let of_bill = |own: &Refund| (&own.payer, own.number) == (&refund.payer, refund.number);
-        for own_run in self.off_cycle.iter().filter(|own_run| own_run.run.cycle == cycle) {
-            match &own_run.run.cause {
-                Cause::Refund(own) if of_bill(own) && own.reference == refund.reference => {
-                    if own == refund {
-                        return Ok(Some(own_run.run.clone()));
-                    }
-                    let detail = format!(
-                        "this bill already has a credit note with reference '{}', for the amount {} and the reason \
-                         '{}'; use a different reference",
-                        own.reference, own.amount, own.reason
-                    );
-                    return Err(Refusal::new(Reason::VersionConflict, detail));
-                }
-                _ => {}
-            }
-        }
-        Ok(None)
-    }
-
-    fn check_refund(&self, cycle: CycleId, refund: &Refund) -> Result<(), Refusal> {
-        let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
-        let mut bills = self.bills_of(cycle).map(|(_, bill)| bill);
-        let Some(bill) = bills.find(|bill| (&bill.payer, bill.number) == (&refund.payer, refund.number)) else {
-            let detail = format!(
-                "cannot issue a credit note: payer '{}' has no bill number {} in cycle {cycle}",
-                refund.payer, refund.number
-            );
-            return refuse(Reason::NotFound, detail);
-        };
-        check_amount(refund.amount, bill.currency)?;
-        for (what, text) in [("reason", &refund.reason), ("reference", &refund.reference)] {
-            if text.is_empty() || text.len() > REFUND_TEXT_MAX {
-                let detail = format!(
-                    "the {what} of a credit note has {} bytes, but must have 1 to {REFUND_TEXT_MAX}",
-                    text.len()
-                );
-                return refuse(Reason::InvalidValue, detail);
-            }
-        }
-        Ok(())
-    }
-
-    /// Hashes of the bill that is refunded, and of all others that its payer has of its cycle, refunds too.
-    pub fn refund_of(&self, cycle: CycleId, refund: &Refund) -> Option<(Hash, Vec<Hash>)> {
-        let is_it = |bill: &&IssuedBill| (&bill.payer, bill.number) == (&refund.payer, refund.number);
-        let billed = self.bills_of(cycle).map(|(_, bill)| bill).find(is_it)?;
-        let all = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(|(_, bill)| bill);
-        let others = all.filter(|bill| bill.payer == refund.payer && bill.number != refund.number);
-        Some((billed.body_hash, others.map(|bill| bill.body_hash).collect()))
     }
 
     /// What all bills and refunds so far have posted to the balances that any cycle in memory looks at.
@@ -261,9 +212,8 @@ impl Cycles {
     /// Numbers the agreed bills of the billing run under way and posts balances; those of an earlier one change
     /// nothing.
     pub fn finish_run(&mut self, result: &BillingRunResult<'_>, stamp: Timestamp) -> Result<bool, Refusal> {
-        check_bills(result.cycle, result.bills)?;
         let is_it = |run: &BillingRun| (run.cycle, run.index) == (result.cycle, result.index);
-        let Some(run) = self.run.clone().filter(is_it) else {
+        let Some(mut run) = self.run.clone().filter(is_it) else {
             let known = self.off_cycle.iter().find(|own_run| is_it(&own_run.run));
             let same = known.map_or(result.bills.is_empty(), |own_run| {
                 let bills = own_run.bills.iter().map(IssuedBill::content);
@@ -278,6 +228,20 @@ impl Cycles {
             );
             return Err(Refusal::new(Reason::CycleClosed, detail));
         };
+        // The credit note of a void comes first, and its payer may have a second bill.
+        let credit_notes = usize::from(matches!(run.cause, Cause::Void(_)));
+        check_bills(result.cycle, result.bills.get(credit_notes..).unwrap_or_default())?;
+
+        // Later corrections are differences to these bills, so they must be rated with the same documents.
+        let changes_inputs = run.cause.takes_late_usage() && !result.bills.is_empty();
+        if let Some(cut) =
+            self.cut.iter_mut().find(|cut| changes_inputs && cut.cycle == run.cycle && *cut.inputs != run.inputs)
+        {
+            cut.inputs = Arc::new(run.inputs.clone());
+        }
+        if let Cause::OneOff(one_off) = &mut run.cause {
+            one_off.lines = Vec::new();
+        }
         let bills = self.numbered(result.cycle, result.bills, stamp);
         self.post(result.postings);
         for cycle in self.dependents(result.cycle, result.postings) {
@@ -338,29 +302,6 @@ impl Cycles {
         closed.take_while(|cycle| *cycle < open).for_each(|cycle| self.note_late(cycle));
     }
 
-    /// The bills that a cycle has so far without its refunds, oldest first, with what made them: no billing run means
-    /// its close.
-    pub fn bills_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
-        let off_cycle = move |interim: bool| {
-            let off_cycle = self.off_cycle_of(cycle).filter(move |own_run| own_run.run.interim == interim);
-            off_cycle.filter(|own_run| own_run.run.kind() != Kind::Refund).flat_map(with_run)
-        };
-        let closed = match self.find(cycle).map(|cut| &cut.phase) {
-            Some(Phase::Issued { bills, .. }) => bills.as_slice(),
-            Some(Phase::Closing) | None => &[],
-        };
-        off_cycle(true).chain(closed.iter().map(|bill| (None, bill))).chain(off_cycle(false))
-    }
-
-    /// The refunds of a cycle's bills, oldest first.
-    pub fn refunds_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
-        self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() == Kind::Refund).flat_map(with_run)
-    }
-
-    pub fn off_cycle_of(&self, cycle: CycleId) -> impl Iterator<Item = &OffCycleBills> {
-        self.off_cycle.iter().filter(move |own_run| own_run.run.cycle == cycle)
-    }
-
     /// The archive with the latest counters that bills of a cycle were made of.
     pub fn archive_of(&self, cycle: CycleId) -> Option<Hash> {
         let own_run = |interim| {
@@ -377,7 +318,7 @@ impl Cycles {
     /// The cycles as they were when the latest bills of one were made: what follows from balances is computed again
     /// with those of then, whatever was corrected since.
     pub fn as_billed(&self, cycle: CycleId) -> Cycles {
-        let off_cycle = self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() != Kind::Refund);
+        let off_cycle = self.off_cycle_of(cycle).filter(|own_run| own_run.run.cause.rates_cycle());
         let result = off_cycle.map(|own_run| (own_run.run.at, own_run.run.index));
         let closed = self.find(cycle).map(|cut| (cut.at, cut.index));
         // A close may have had nothing to add.
@@ -433,23 +374,6 @@ impl Cycles {
         }
         drawn
     }
-}
-
-fn with_run(own_run: &OffCycleBills) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
-    own_run.bills.iter().map(|bill| (Some(&own_run.run), bill))
-}
-
-/// A refund is above zero and whole in the minor unit.
-fn check_amount(amount: Money, currency: Currency) -> Result<(), Refusal> {
-    let decimals = currency.minor_unit();
-    if amount <= Money::ZERO || amount.0 % power_of_ten(SCALE - decimals) != 0 {
-        let detail = format!(
-            "{amount} {currency} is not a valid amount for a credit note; use an amount above zero with at most \
-             {decimals} decimal places"
-        );
-        return Err(Refusal::new(Reason::InvalidValue, detail));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

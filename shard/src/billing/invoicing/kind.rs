@@ -1,8 +1,9 @@
 //! The kinds of bills (BILLING.md section 2.11 and decision 16): what makes a bill, and what of a fold is on it. How
 //! runs come to be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
 
+use crate::base::hash::Hash;
 use crate::base::id::AccountId;
-use crate::base::money::Money;
+use crate::base::money::{Money, Quantity, Rate};
 use crate::contract::currency::PAYABLE_MAX;
 
 /// What a bill is.
@@ -20,6 +21,12 @@ pub enum Kind {
     Shortfall,
     /// Pays back of another bill.
     Refund,
+    /// The credit note that cancels another bill in full.
+    Void,
+    /// Replaces a voided bill of a closed cycle.
+    Reissue,
+    /// Has free lines, and is no part of its cycle's rating.
+    OneOff,
 }
 
 impl Kind {
@@ -32,13 +39,16 @@ impl Kind {
             Kind::Purchase => "purchase",
             Kind::Shortfall => "shortfall",
             Kind::Refund => "refund",
+            Kind::Void => "void",
+            Kind::Reissue => "reissue",
+            Kind::OneOff => "one_off",
         }
     }
 
     /// The kind of that name.
     pub fn named(name: &str) -> Option<Kind> {
         let all = [Kind::Anniversary, Kind::Interim, Kind::Correction, Kind::Purchase, Kind::Shortfall, Kind::Refund];
-        all.into_iter().find(|kind| kind.name() == name)
+        all.into_iter().chain([Kind::Void, Kind::Reissue, Kind::OneOff]).find(|kind| kind.name() == name)
     }
 
     /// Made while the cycle counts: minima and shortfalls wait.
@@ -48,7 +58,7 @@ impl Kind {
 
     /// Has what a contract year is short of, also where that is a bill of its own.
     pub fn has_shortfalls(self) -> bool {
-        matches!(self, Kind::Correction | Kind::Shortfall)
+        matches!(self, Kind::Correction | Kind::Shortfall | Kind::Reissue)
     }
 }
 
@@ -68,6 +78,10 @@ pub enum Cause {
     /// A contract year may have ended short.
     Shortfall,
     Refund(Refund),
+    /// From machine version 2 on.
+    Void(Void),
+    /// From machine version 2 on.
+    OneOff(OneOff),
 }
 
 impl Cause {
@@ -77,10 +91,71 @@ impl Cause {
             Cause::Purchases => Kind::Purchase,
             Cause::Shortfall => Kind::Shortfall,
             Cause::Refund(_) => Kind::Refund,
+            Cause::Void(void) => void.replacement.unwrap_or(Kind::Void),
+            Cause::OneOff(_) => Kind::OneOff,
             Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) if interim => Kind::Interim,
             Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) => Kind::Correction,
         }
     }
+
+    /// Whether its run rates the cycle's usage and fees.
+    pub fn rates_cycle(&self) -> bool {
+        !matches!(self, Cause::Refund(_) | Cause::OneOff(_) | Cause::Void(Void { replacement: None, .. }))
+    }
+
+    /// Whether its run bills the late usage of a closed cycle.
+    pub fn takes_late_usage(&self) -> bool {
+        matches!(self, Cause::Asked | Cause::Late | Cause::Void(Void { replacement: Some(_), .. }))
+    }
+}
+
+/// A request to cancel a bill and to bill its charges again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Void {
+    pub payer: AccountId,
+    /// The position of the bill among those of its payer.
+    pub number: u64,
+    pub reason: String,
+    /// Canonical JSON of a corrected contract. It moves to the customer's contract versions when the run starts.
+    pub contract: Option<Vec<u8>>,
+    /// Rates a closed cycle with the newest catalogue version instead of its own.
+    pub latest_catalogue: bool,
+    /// The position of the credit note. Set when the run starts.
+    pub credit_note: u64,
+    /// The kind of the new bill. Set when the run starts; a one-off invoice has no replacement.
+    pub replacement: Option<Kind>,
+}
+
+impl Void {
+    /// A request that changes no document.
+    pub fn new(payer: AccountId, number: u64, reason: String) -> Void {
+        Void { payer, number, reason, contract: None, latest_catalogue: false, credit_note: 0, replacement: None }
+    }
+}
+
+/// A request for an invoice with free lines.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OneOff {
+    pub payer: AccountId,
+    /// The idempotency key.
+    pub reference: String,
+    /// Emptied once the invoice is issued, because its body has them.
+    pub lines: Vec<OneOffLine>,
+    /// The hash of the lines, which tells a repeated request from another with the same reference.
+    pub digest: Hash,
+}
+
+/// One charge of a one-off invoice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OneOffLine {
+    pub description: String,
+    pub quantity: Quantity,
+    /// In the catalogue's currency. A discount has a negative price.
+    pub unit_price: Rate,
+    /// Chooses the revenue account and the contract's tax rate.
+    pub service: String,
+    /// A share from 0 to 1 that replaces the contract's taxes.
+    pub tax: Option<Rate>,
 }
 
 /// What is to be paid back.

@@ -1,12 +1,16 @@
 //! Bill runs and cycles: which bills are issued, and how a correction differs from the original.
 
+mod bill_lists;
 pub mod billing_run;
 pub mod choose;
 pub mod cycle;
 pub mod difference;
 pub mod history;
 pub mod kind;
+pub mod one_off;
+mod requests;
 pub mod unbillable;
+pub mod void;
 
 #[cfg(test)]
 mod cycle_test;

@@ -17,9 +17,11 @@ impl Cycles {
                 let Some(run) = run else { return false };
                 match run.cause {
                     // What came late still has to be billed.
-                    Cause::Asked | Cause::Late if !run.interim => {
+                    _ if run.cause.takes_late_usage() && !run.interim => {
                         self.late.entry(cycle).or_insert(Late { records: 1, due: true });
                     }
+                    // The cycle's own bills do not depend on it.
+                    Cause::OneOff(_) => return true,
                     Cause::Shortfall => self.schedule.shortfall = Some(cycle.previous()),
                     // The cycle's next bill has all that these would have had.
                     _ => {}

@@ -9,6 +9,7 @@ mod purchase;
 pub mod reference;
 mod reports;
 mod taken_in;
+mod void;
 
 #[cfg(test)]
 mod collection_test;
@@ -20,3 +21,5 @@ mod purchase_test;
 mod reports_test;
 #[cfg(test)]
 mod taken_in_test;
+#[cfg(test)]
+mod void_test;

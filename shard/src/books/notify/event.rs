@@ -112,6 +112,11 @@ pub enum EventKind {
     FeedRestored {
         from: u64,
     },
+    /// A closed cycle has this many usage series without a charge.
+    UsageUnpriced {
+        cycle: CycleId,
+        series: u32,
+    },
 }
 
 /// What events say of a payment: nothing of its card or its account.

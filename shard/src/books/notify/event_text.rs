@@ -7,7 +7,7 @@ use crate::base::id::AccountId;
 use crate::books::cash::payment::{Direction, PaymentState};
 use crate::books::ledger::ItemKey;
 
-/// Every type that an event can have.
+/// The event types of machine version 1. [`event_types`] lists all.
 pub const EVENT_TYPES: [&str; 25] = [
     "bill.issued",
     "bill.settled",
@@ -36,8 +36,13 @@ pub const EVENT_TYPES: [&str; 25] = [
     "ping",
 ];
 
+/// Every type that an event can have.
+pub fn event_types() -> Vec<&'static str> {
+    [&EVENT_TYPES[..], &["usage.unpriced"]].concat()
+}
+
 impl Event {
-    /// One of [`EVENT_TYPES`].
+    /// One of [`event_types`].
     pub fn type_name(&self) -> &'static str {
         match &self.kind {
             EventKind::BillIssued { .. } => "bill.issued",
@@ -66,6 +71,7 @@ impl Event {
             EventKind::BankEntry { .. } => "bank.entry",
             EventKind::BankEntryPlaced { .. } => "bank.placed",
             EventKind::FeedRestored { .. } => "feed.restored",
+            EventKind::UsageUnpriced { .. } => "usage.unpriced",
         }
     }
 
@@ -137,6 +143,7 @@ impl Event {
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
                 format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
             }
+            EventKind::UsageUnpriced { cycle, series } => format!("{series} unpriced usage series in {cycle}"),
             EventKind::FeedRestored { from } => {
                 format!("the cluster was restored; numbers from {from} on may have meant other events")
             }
@@ -202,6 +209,7 @@ impl Event {
                 json!({ "entry": id, "placed": if *is_providers { "provider" } else { "other" } })
             }
             EventKind::FeedRestored { from } => json!({ "from": from }),
+            EventKind::UsageUnpriced { cycle, series } => json!({ "cycle": cycle, "series": series }),
         }
     }
 

@@ -49,6 +49,8 @@ pub struct SlotBooks {
     pub terms_mark: u64,
     /// While payers are being queued anew by other terms: the last one that was.
     pub reviewed: Option<PayerKey>,
+    /// The number of series without a charge, by the number of their customer and their closed cycle.
+    pub unpriced: SortedMap<(u32, CycleId), u32>,
 }
 
 /// Bills of one entry, of plain customers without books of their own: 16 bytes each. A customer that gets books takes
@@ -79,6 +81,7 @@ enum BooksPart {
     Watches(Vec<(u32, Arc<Vec<Watch>>)>),
     Entries(Vec<BankEntry>),
     Pages(Vec<(PageId, Hash)>),
+    Unpriced(Vec<((u32, CycleId), u32)>),
 }
 
 impl PlainItems {
@@ -342,6 +345,7 @@ impl SlotBooks {
         in_parts(self.watches.iter().map(|(root, own)| (*root, own.clone())), |own| put(BooksPart::Watches(own)));
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
         in_parts(self.pages.iter().map(|(id, hash)| (*id, *hash)), |own| put(BooksPart::Pages(own)));
+        in_parts(self.unpriced.iter().map(|(key, series)| (*key, *series)), |own| put(BooksPart::Unpriced(own)));
     }
 
     /// Reads such parts, of a slot with so many customers.
@@ -361,11 +365,13 @@ impl SlotBooks {
                 }
                 BooksPart::Entries(all) => all.into_iter().for_each(|own| books.entries.insert(own.id.clone(), own)),
                 BooksPart::Pages(all) => all.into_iter().for_each(|(id, hash)| books.pages.insert(id, hash)),
+                BooksPart::Unpriced(all) => all.into_iter().for_each(|(key, own)| books.unpriced.insert(key, own)),
             }
         }
         let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));
         let named = books.payers(None).map(|(key, _)| key.0).chain(books.watches.iter().map(|(root, _)| *root));
-        let are_known = named.chain(plain).all(|root| (root as usize) < roots);
+        let are_known =
+            named.chain(plain).chain(books.unpriced.iter().map(|(key, _)| key.0)).all(|root| (root as usize) < roots);
         match are_known {
             true => Ok(books),
             false => Err("the slot's receivables data refers to a missing customer".to_owned()),

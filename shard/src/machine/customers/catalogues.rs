@@ -8,6 +8,7 @@ use crate::base::hash::Hash;
 use crate::base::id::CatalogueName;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::{Command, Done, Effect};
 use crate::machine::state::{
     CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
@@ -18,8 +19,12 @@ use crate::pricing::order::{DEFAULT_ORDER, bits_of};
 /// How long a version is held at most, in nanoseconds: whoever asked may be gone for good.
 const PENDING_MAX: i64 = DAY;
 
+const BACKDATING: &str = "To price past usage, add only the missing SKUs to the version that applies to its cycle, after \
+                          adding them to any newer version";
+
 impl State {
     /// A version governs cycles from `effective` on, none of which is cut for any hierarchy that uses the catalogue.
+    /// Only a version that adds prices may be backdated. It governs until the next version begins.
     pub(in crate::machine) fn activate_catalogue(
         &mut self,
         name: &CatalogueName,
@@ -34,7 +39,8 @@ impl State {
         self.retry_unbillable(|row| row.hierarchy.catalogue == *name);
         effects.push(Effect::CatalogueActivated { name: name.clone(), version: version.version, hash: version.hash });
         Arc::make_mut(&mut self.pending).remove(&version.hash);
-        Arc::make_mut(&mut self.catalogues).entry(name.clone()).or_default().push(version);
+        let known = Arc::make_mut(&mut self.catalogues).entry(name.clone()).or_default();
+        known.insert(known.partition_point(|own| own.effective <= version.effective), version);
         Ok(Done::Changed)
     }
 
@@ -71,6 +77,10 @@ impl State {
     /// Whether a version can follow those in use.
     fn check_successor(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<Arc<Catalogue>, Refusal> {
         let catalogue = self.compiled.get(&version.hash).expect("an entry's blobs are handed in beside it").clone();
+        if self.may_be_backdated(&catalogue) {
+            self.check_possible(name, &CatalogueVersion { effective: CycleId::LAST, ..version.clone() }, u32::MAX)?;
+            return check_blob(name, version, &catalogue).map(|()| catalogue);
+        }
         self.check_possible(name, version, bits_of(&catalogue.stages))?;
         check_blob(name, version, &catalogue)?;
         if let Some(last) = self.catalogues.get(name).and_then(|known| known.last()) {
@@ -78,6 +88,14 @@ impl State {
             check_meters(before, &catalogue)?;
         }
         Ok(catalogue)
+    }
+
+    fn may_be_backdated(&self, catalogue: &Catalogue) -> bool {
+        let known = self.catalogues.get(&catalogue.name).map_or(&[][..], Vec::as_slice);
+        let [base, newest] = [catalogue.effective, CycleId::LAST]
+            .map(|cycle| self.compiled.get(&known.iter().rfind(|own| own.effective <= cycle)?.hash));
+        self.machine > FIRST_MACHINE
+            && base.zip(newest).is_some_and(|(base, newest)| catalogue.may_be_backdated(base, newest))
     }
 
     /// What of that depends on this shard alone.
@@ -112,7 +130,7 @@ impl State {
         }
 
         // Version numbers must rise, and effective cycles must not go back.
-        if let Some(last) = known.last().filter(|last| version.version <= last.version) {
+        if let Some(last) = known.iter().max_by_key(|own| own.version).filter(|last| version.version <= last.version) {
             let detail = format!(
                 "version {} of catalogue '{name}' is already active; a new version must have a higher number",
                 last.version
@@ -122,7 +140,7 @@ impl State {
         if let Some(latest) = known.last().map(|last| last.effective).filter(|latest| version.effective < *latest) {
             let detail = format!(
                 "catalogue '{name}' already has a version effective from {latest}, so a new version cannot take effect \
-                 in {}; the earliest possible cycle is {latest}",
+                 in {}; the earliest possible cycle is {latest}. {BACKDATING}",
                 version.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
@@ -144,7 +162,7 @@ impl State {
             let detail = format!(
                 "a new version of catalogue '{name}' cannot take effect in {}, because that cycle is already closed \
                  for {} customers: {}; the earliest possible cycle is {earliest}, unless you list these customers in \
-                 `not_for` to keep them on the previous version",
+                 `not_for` to keep them on the previous version. {BACKDATING}",
                 version.effective,
                 roots.len(),
                 listed(&roots)

@@ -233,7 +233,7 @@ impl State {
         if is_amendment && !row.is_amendment(&document) {
             let detail = format!(
                 "a new contract version for customer '{}' cannot take effect in {}; the earliest possible cycle is \
-                 {effective}",
+                 {effective}. To correct a bill that was issued, pass the contract to 'bills void'",
                 document.root, document.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

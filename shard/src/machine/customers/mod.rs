@@ -2,6 +2,7 @@
 
 pub mod amendment;
 pub mod catalogues;
+mod corrected_contract;
 pub mod enrolment;
 pub mod hierarchies;
 pub(super) mod root_row;

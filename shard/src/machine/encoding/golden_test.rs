@@ -24,7 +24,7 @@ use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, decode, encode};
 use crate::billing::invoicing::cycle::Status;
-use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::billing::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
 use crate::books::action::{BooksCommand, SlotAction};
 use crate::books::notify::watch::WatchRule;
 use crate::contract::document::ContractDocument;
@@ -120,6 +120,11 @@ fn history() -> Vec<TestShard> {
     let (amount, reason) = ("0.5".parse().unwrap(), "outage".to_owned());
     let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason, line: None };
     assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
+    let october = store.listed("2024-10")[0].0;
+    assert_eq!(store.run_for("2024-10", Cause::Void(Void::new(account("acme"), october, "address".into()))).len(), 2);
+    let (quantity, unit_price, tax) = ("2".parse().unwrap(), "4.5".parse().unwrap(), "0.07".parse().ok());
+    let line = OneOffLine { description: "Book".into(), quantity, unit_price, service: String::new(), tax };
+    store.run_for("2024-11", Cause::OneOff(OneOff::new(account("acme"), "order".into(), vec![line])));
 
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
@@ -263,7 +268,12 @@ impl Replay {
         let what = if run.is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
         let source = view.fold_source_for(root, cycle, &self.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
-        let bodies = source.bills(&earlier).unwrap();
+        let (cause, cycles) = (run.map(|run| run.cause), view.cycles(root).unwrap());
+        let voided = cycles.bill_being_voided().map(|hash| &self.bodies[&hash]);
+        let bodies = source.documents(cause.as_ref(), &earlier, voided).unwrap().bodies;
+        if cause.is_some_and(|cause| !cause.rates_cycle()) {
+            return self.compare(agreed, bodies);
+        }
         let archive = match source.run {
             Some((_, archive)) => archive,
             None => view.archive(root, cycle).unwrap(),

@@ -7,6 +7,7 @@ pub(super) mod snapshot_rows;
 pub(super) mod snapshot_slot;
 pub mod wire;
 pub(super) mod wire_carried;
+pub mod wire_causes;
 pub(super) mod wire_ids;
 pub(super) mod wire_moves;
 pub mod wire_pages;

@@ -3,6 +3,7 @@
 
 use prost::{Message, Oneof};
 
+use super::wire_causes::{OneOff, Void};
 pub use super::wire_moves::{ActivateCatalogue, HoldCatalogue, SlotRange};
 
 #[derive(Clone, PartialEq, Message)]
@@ -156,6 +157,8 @@ pub struct BillDetails {
     pub postings: Vec<Posting>,
     #[prost(message, optional, boxed, tag = "4")]
     pub correction: Option<Box<PlainCorrection>>,
+    #[prost(uint32, tag = "5")]
+    pub unpriced: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -277,7 +280,7 @@ pub struct StartBillingRun {
 /// Why bills are made outside a close.
 #[derive(Clone, PartialEq, Message)]
 pub struct Cause {
-    /// 1 asked, 2 late, 3 day, 4 spend, 5 purchases, 6 shortfall, 7 refund.
+    /// 1 asked, 2 late, 3 day, 4 spend, 5 purchases, 6 shortfall, 7 refund, 8 void, 9 one-off.
     #[prost(uint32, tag = "1")]
     pub kind: u32,
     #[prost(uint32, tag = "2")]
@@ -295,6 +298,10 @@ pub struct Cause {
     pub reference: String,
     #[prost(uint32, optional, tag = "8")]
     pub line: Option<u32>,
+    #[prost(message, optional, boxed, tag = "9")]
+    pub void: Option<Box<Void>>,
+    #[prost(message, optional, boxed, tag = "10")]
+    pub one_off: Option<Box<OneOff>>,
 }
 
 /// The versions that a cycle is billed with.
@@ -341,6 +348,8 @@ pub struct BilledRoot {
     pub failure: Option<String>,
     #[prost(bytes = "vec", repeated, tag = "8")]
     pub payables: Vec<Vec<u8>>,
+    #[prost(uint32, optional, tag = "9")]
+    pub unpriced: Option<u32>,
 }
 
 /// A bill's content, and its envelope once it is issued.

@@ -96,7 +96,7 @@ impl wire::BillDetails {
         });
         let currency = details.currency.map(|own| own.to_string()).unwrap_or_default();
         let postings = details.postings.iter().map(posting_to_wire).collect();
-        wire::BillDetails { at, currency, postings, correction: correction.map(Box::new) }
+        wire::BillDetails { at, currency, postings, correction: correction.map(Box::new), unpriced: details.unpriced }
     }
 
     fn read(&self) -> Result<command::BillDetails, String> {
@@ -115,6 +115,7 @@ impl wire::BillDetails {
             currency: (!self.currency.is_empty()).then(|| Currency::new(&self.currency)).transpose().map_err(text)?,
             postings: postings(&self.postings)?,
             correction: self.correction.as_deref().map(correction).transpose()?,
+            unpriced: self.unpriced,
         })
     }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::wire;
+use super::{wire, wire_causes};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency, Slot};
-use crate::base::money::Money;
+use crate::base::money::{Money, Quantity, Rate};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
-use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::billing::invoicing::kind::{Cause, Kind, OneOff, OneOffLine, Refund, Void};
 use crate::contract::balance::BalanceKey;
 use crate::machine::command::{BilledRoot, FileProgress};
 
@@ -101,6 +101,7 @@ pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
         archive: billed.archive.map_or(Vec::new(), |hash| hash.to_vec()),
         failure: billed.failure.clone(),
         payables: billed.payables.iter().copied().map(money_to_wire).collect(),
+        unpriced: billed.unpriced,
     }
 }
 
@@ -114,6 +115,7 @@ pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, 
         archive: some_hash(&billed.archive)?,
         failure: billed.failure.clone(),
         payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
+        unpriced: billed.unpriced,
     })
 }
 
@@ -135,7 +137,40 @@ pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
             line: refund.line,
             ..kind(7)
         },
+        Cause::Void(void) => {
+            let Void { payer, number, reason, contract, latest_catalogue, credit_note, replacement } = void.clone();
+            let replacement = replacement.map_or("", Kind::name).to_owned();
+            let void = Some(Box::new(wire_causes::Void { contract, latest_catalogue, credit_note, replacement }));
+            wire::Cause { payer: payer.to_string(), number, reason, void, ..kind(8) }
+        }
+        Cause::OneOff(own) => {
+            let (lines, digest) = (own.lines.iter().map(line_to_wire).collect(), own.digest.to_vec());
+            let one_off = Some(Box::new(wire_causes::OneOff { lines, digest }));
+            wire::Cause { payer: own.payer.to_string(), reference: own.reference.clone(), one_off, ..kind(9) }
+        }
     }
+}
+
+fn line_to_wire(line: &OneOffLine) -> wire_causes::OneOffLine {
+    let number = |value: i128| money_to_wire(Money(value));
+    wire_causes::OneOffLine {
+        description: line.description.clone(),
+        quantity: number(line.quantity.0),
+        unit_price: number(line.unit_price.0),
+        service: line.service.clone(),
+        tax: line.tax.map(|tax| number(tax.0)),
+    }
+}
+
+fn line_from_wire(line: &wire_causes::OneOffLine) -> Result<OneOffLine, String> {
+    let number = |bytes: &[u8]| money_from_wire(bytes).map(|own| own.0);
+    Ok(OneOffLine {
+        description: line.description.clone(),
+        quantity: Quantity(number(&line.quantity)?),
+        unit_price: Rate(number(&line.unit_price)?),
+        service: line.service.clone(),
+        tax: line.tax.as_deref().map(number).transpose()?.map(Rate),
+    })
 }
 
 pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
@@ -154,6 +189,25 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
             reference: cause.reference.clone(),
             line: cause.line,
         }),
+        8 => {
+            let own = cause.void.as_ref().ok_or("the details of a void are missing")?;
+            Cause::Void(Void {
+                contract: own.contract.clone(),
+                latest_catalogue: own.latest_catalogue,
+                credit_note: own.credit_note,
+                replacement: Kind::named(&own.replacement),
+                ..Void::new(account(&cause.payer)?, cause.number, cause.reason.clone())
+            })
+        }
+        9 => {
+            let own = cause.one_off.as_ref().ok_or("the lines of a one-off invoice are missing")?;
+            Cause::OneOff(OneOff {
+                payer: account(&cause.payer)?,
+                reference: cause.reference.clone(),
+                lines: own.lines.iter().map(line_from_wire).collect::<Result<_, _>>()?,
+                digest: hash(&own.digest)?,
+            })
+        }
         kind => return Err(format!("a billing run has the unknown cause {kind}")),
     })
 }

@@ -7,17 +7,22 @@ use prost::Message;
 
 use super::archive::{archive, read_archive, with_late};
 use super::fold_source::{FoldCounter, FoldSource, NoSource};
+use super::run_inputs::RunContext;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{BillingRun, Inputs, Phase};
+use crate::billing::invoicing::cycle::{BillingRun, Phase};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::machine::command::{Done, Effect};
+use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_state;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, FrozenCounters, RootRow, SlotData, State};
 use crate::pricing::catalogue::Catalogue;
+
+/// The index of a run that is only previewed. It has no log entry, and reads the current counters.
+const PREVIEW: u64 = u64::MAX;
 
 impl State {
     /// Starts a billing run on what is known of a cycle now, or what the cause takes of it.
@@ -28,36 +33,31 @@ impl State {
         cause: &Cause,
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
-        let (index, at, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
         let (live, number) = self.root_mut(root)?;
-        let row = live.row_mut(number);
-        let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
-        let (interim, mut inputs) = (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, &catalogues, machine)));
-        // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
-        // current ones, or an old bill could be over-refunded for ever.
-        if matches!(cause, Cause::Refund(_)) {
-            inputs.machine = inputs.machine.max(machine);
-        }
-        if matches!(cause, Cause::Asked | Cause::Late) {
-            row.check_settled(cycle)?;
-        }
-        let run = BillingRun { cycle, index, at, interim, cause: cause.clone(), inputs };
-        let step = Arc::make_mut(&mut row.cycles).start_run(run)?;
+        let mut row = live.data.roots.row(number).clone();
+        let (catalogues, blobs) = (&*self.catalogues, &self.compiled);
+        let context = RunContext { catalogues, blobs, machine: self.machine, index: self.index, at: self.stamp };
+        let step = context.start(&mut row, cycle, cause)?;
         if step.changed {
-            let frozen = match cause {
-                Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) | Cause::Purchases => {
-                    let copy = live.freeze();
-                    live.thaw();
-                    FrozenCounters::Slot(copy)
-                }
-                // Nothing that came since the close is in these.
-                Cause::Shortfall | Cause::Refund(_) => FrozenCounters::Packed(Arc::default()),
+            let (live, number) = self.root_mut(root)?;
+            *live.row_mut(number) = row;
+            let frozen = if reads_counters(&step.now.cause) {
+                let copy = live.freeze();
+                live.thaw();
+                FrozenCounters::Slot(copy)
+            } else {
+                FrozenCounters::Packed(Arc::default())
             };
             Arc::make_mut(&mut live.data.frozen).insert(number, frozen);
             effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
         }
         Ok(Done::Cut { index: step.now.index, at: step.now.at, ended_grace: false })
     }
+}
+
+/// Whether a run bills usage that no archive has yet.
+fn reads_counters(cause: &Cause) -> bool {
+    cause.rates_cycle() && *cause != Cause::Shortfall
 }
 
 impl RootRow {
@@ -107,6 +107,26 @@ impl View {
         cycles.run.clone().filter(|run| run.cycle == cycle)
     }
 
+    /// This view as if a run had just started, for a preview of its bills.
+    ///
+    /// # Errors
+    /// The run would be rejected.
+    pub fn with_run(
+        &self,
+        root: &AccountId,
+        cycle: CycleId,
+        cause: &Cause,
+        blobs: &dyn Blobs,
+    ) -> Result<View, Refusal> {
+        let mut row = self.root_row(root)?.into_owned();
+        self.run_context(blobs).start(&mut row, cycle, cause)?;
+        Ok(View { recalled: Some(Root::Exception(Arc::new(row))), ..self.clone() })
+    }
+
+    fn run_context<'a>(&'a self, blobs: &'a dyn Blobs) -> RunContext<'a> {
+        RunContext { catalogues: &self.catalogues, blobs, machine: self.machine, index: PREVIEW, at: self.stamp }
+    }
+
     /// The input of a fold of an archived cycle with everything that came late, or of a billing run. The bytes of the
     /// archive come from the store.
     pub fn fold_source_for(
@@ -129,10 +149,12 @@ impl View {
             _ => None,
         };
         let series = match &run {
+            Some(run) if run.index == PREVIEW => known(slot, row, cycle, run.interim),
             Some(run) => slot.frozen.get(&number).ok_or_else(|| no_run(root, cycle))?.series(number, run),
             None => slot.late(row, cycle),
         };
-        let mut source = self.source_of(row, cycle, run.as_ref(), blobs)?;
+        let next = run.clone().unwrap_or_else(|| self.run_context(blobs).run(row, cycle, Cause::Asked));
+        let mut source = self.source_of(row, cycle, Some(&next), blobs)?;
         source.kind = Kind::Correction;
         let broken = |why: String| {
             Refusal::new(Reason::InvalidDocument, format!("the usage archive of cycle {cycle} cannot be read: {why}"))
@@ -144,6 +166,11 @@ impl View {
             source.until = run.at;
             if let Cause::Spend(least) = run.cause {
                 source.least = Some(least);
+            }
+            if let Cause::Void(void) = &run.cause {
+                let others =
+                    row.cycles.rated_documents(cycle).filter(|(_, bill)| bill.key() != (&void.payer, void.number));
+                source.earlier = others.map(|(_, bill)| bill.content()).collect();
             }
             source.run = Some((run.index, packed));
         }

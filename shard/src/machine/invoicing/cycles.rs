@@ -11,7 +11,7 @@ use crate::billing::invoicing::billing_run::BillingRunResult;
 use crate::billing::invoicing::cycle::{
     CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase, Posting,
 };
-use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::billing::invoicing::kind::{Cause, Kind, Refund, Void};
 use crate::books::ledger::Reversal;
 use crate::contract::balance::BalanceKey;
 use crate::machine::command::{BilledRoot, Done, Effect};
@@ -71,7 +71,7 @@ impl State {
         let rules = NumberRules { catalogues: &self.catalogues, compiled: &self.compiled };
         let mut numbers = live.data.numbers.clone();
         let mut next = Vec::with_capacity(roots.len());
-        let (mut changed, mut closed, mut new_bills) = (false, Vec::new(), Vec::new());
+        let (mut changed, mut closed, mut new_bills, mut unpriced) = (false, Vec::new(), Vec::new(), Vec::new());
         for billed in roots {
             let number = live.data.root_number(&billed.root)?;
             let row = live.data.roots[number].exception().ok_or_else(|| not_cut_alone(billed))?;
@@ -111,6 +111,7 @@ impl State {
                 rules.number_root((&live.data, number), billed, now, &mut numbers)?;
                 effects.push(Effect::CycleBilled { root: billed.root.clone(), cycle: *cycle });
                 new_bills.extend(newest_bills(now, number, billed));
+                unpriced.extend(billed.unpriced.map(|series| ((number, *cycle), series)));
                 closed.extend(billed.run.is_none().then_some((number, *cycle)));
             }
             changed |= is_new;
@@ -129,6 +130,7 @@ impl State {
         }
         let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: stamp, cluster: 0 };
         new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
+        unpriced.into_iter().for_each(|(key, series)| _ = live.data.set_unpriced(key, series, stamp));
         for (number, cycle) in closed {
             // A month later, so that others of the slot have closed the same month by then.
             live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
@@ -141,27 +143,28 @@ impl State {
 
 /// The bills that were just recorded, with their envelopes; `None` where there are none.
 fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
-    let (bills, kind, inputs, refunds) = match billed.run {
+    let (bills, run, inputs) = match billed.run {
         Some(index) => {
             let OffCycleBills { run, bills, .. } = cycles.off_cycle.last().filter(|own| own.run.index == index)?;
-            let refunds = if let Cause::Refund(refund) = &run.cause { Some(refund.number) } else { None };
-            (bills, run.kind(), run.inputs.clone(), refunds)
+            (bills, Some(run), run.inputs.clone())
         }
         None => {
             let cut = cycles.find(billed.cycle)?;
             let Phase::Issued { bills, .. } = &cut.phase else { return None };
-            (bills, Kind::Anniversary, Inputs::clone(&cut.inputs), None)
+            (bills, None, Inputs::clone(&cut.inputs))
         }
     };
     let new = |(bill, payable): (&IssuedBill, &Money)| {
-        (
-            bill.clone(),
-            *payable,
-            refunds.map(Reversal::Bill).or_else(|| given_back(billed.cycle, &billed.postings, &bill.payer)),
-        )
+        let reverses = match (run.map(|run| &run.cause), bill.kind(run)) {
+            (Some(Cause::Refund(Refund { number, .. })), _) | (Some(Cause::Void(Void { number, .. })), Kind::Void) => {
+                Some(Reversal::Bill(*number))
+            }
+            _ => given_back(billed.cycle, &billed.postings, &bill.payer),
+        };
+        (bill.clone(), bill.kind(run), *payable, reverses)
     };
     let bills = bills.iter().zip(&billed.payables).map(new).collect();
-    Some(NewBills { root, cycle: billed.cycle, kind, inputs, bills })
+    Some(NewBills { root, cycle: billed.cycle, inputs, bills })
 }
 
 /// The other cycles of whose charges a payer's new bill gives something back.

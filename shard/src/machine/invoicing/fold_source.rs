@@ -9,13 +9,14 @@ use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
-use crate::billing::body::bill::BillBody;
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
 use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::choose::purchases;
 use crate::billing::invoicing::cycle::{BillHash, post};
 use crate::billing::invoicing::difference::{after, further, is_issued};
-use crate::billing::invoicing::kind::Kind;
+use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::billing::invoicing::void::credit_note;
 use crate::billing::plans::plan_purchases::plan_purchases;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
@@ -118,15 +119,60 @@ impl FoldSource {
     /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
     /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
     pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
-        let input = after(self.input(), earlier);
-        let all = || further(&input, fold(&input)?, earlier);
-        let bought = || purchases(&input, all()?, input.local_until());
-        let mut bodies =
-            if self.kind == Kind::Purchase { plan_purchases(&input, earlier).unwrap_or_else(bought)? } else { all()? };
+        self.rate(earlier).map(|own| own.bodies)
+    }
+
+    /// The documents of a close, or of a run with any `cause` but a refund. A void needs the `voided` bill.
+    pub fn documents(
+        &self,
+        cause: Option<&Cause>,
+        earlier: &[BillBody],
+        voided: Option<&BillBody>,
+    ) -> Result<RunDocuments, String> {
+        let mut documents = RunDocuments::default();
+        if cause.is_none_or(Cause::rates_cycle) {
+            documents = self.rate(earlier).map_err(|error| error.to_string())?;
+        }
+        match cause {
+            Some(Cause::OneOff(one_off)) => documents.bodies.push(one_off.invoice(&self.input())?),
+            Some(Cause::Void(void)) => {
+                // In an open cycle, the other payers wait for their next bill.
+                documents.bodies.retain(|body| body.payer == void.payer || !self.kind.is_early());
+                let voided = voided.ok_or("the voided bill is missing")?;
+                documents.bodies.insert(0, credit_note(voided, void.number, &void.reason));
+            }
+            _ => {}
+        }
+        Ok(documents)
+    }
+
+    fn rate(&self, earlier: &[BillBody]) -> Result<RunDocuments, FoldError> {
+        let (input, mut unpriced) = (after(self.input(), earlier), 0);
+        let mut all = || {
+            let whole = fold(&input)?;
+            unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
+            further(&input, whole, earlier)
+        };
+        let mut bodies = match self.kind {
+            Kind::Purchase => {
+                plan_purchases(&input, earlier).unwrap_or_else(|| purchases(&input, all()?, input.local_until()))?
+            }
+            _ => all()?,
+        };
         bodies.retain(is_issued);
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
-        Ok(bodies)
+        let has_all_usage = matches!(self.kind, Kind::Anniversary | Kind::Correction | Kind::Reissue);
+        Ok(RunDocuments { bodies, unpriced: (has_all_usage && self.machine > FIRST_MACHINE).then_some(unpriced) })
     }
+}
+
+/// The result of a close or a bill run.
+#[derive(Clone, Debug, Default)]
+pub struct RunDocuments {
+    /// Sorted by payer, except that the credit note of a void comes first.
+    pub bodies: Vec<BillBody>,
+    /// The number of series that the whole cycle leaves without a charge, if it is closed and was rated.
+    pub unpriced: Option<u32>,
 }
 
 /// What the coming bills of another cycle will post.

@@ -9,6 +9,7 @@ pub mod fold_source;
 pub mod history;
 pub(super) mod known_dimensions;
 mod later_draws;
+mod run_inputs;
 pub(super) mod timetable;
 
 #[cfg(test)]

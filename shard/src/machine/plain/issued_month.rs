@@ -20,7 +20,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, decode};
 use crate::billing::body::overview::Overview;
-use crate::billing::invoicing::cycle::{BillingRun, Cycles, IssuedBill};
+use crate::billing::invoicing::cycle::{Cycles, IssuedBill};
 use crate::billing::invoicing::kind::Kind;
 use crate::billing::prepared::CounterOrder;
 use crate::machine::customers::roots::Root;
@@ -201,7 +201,7 @@ impl<'a> ListedBill<'a> {
 
 fn listed<'a>(cycles: &Cycles, cycle: CycleId) -> Vec<ListedBill<'a>> {
     let bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle));
-    bills.map(|(run, bill)| ListedBill::of(bill, run.map_or(Kind::Anniversary, BillingRun::kind))).collect()
+    bills.map(|(run, bill)| ListedBill::of(bill, bill.kind(run))).collect()
 }
 
 impl PlainWriters {

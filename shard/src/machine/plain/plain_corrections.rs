@@ -103,6 +103,12 @@ impl ClosedRow {
             return Ok(None);
         }
 
+        // Only a bill run reports unpriced usage, and uses prices that were added since the close.
+        let lacks_price = counters.iter().any(|own| catalogue.lacks_price(own.meter, &own.series));
+        if lacks_price || earlier.iter().any(|body| !body.unpriced.is_empty()) {
+            return Ok(None);
+        }
+
         let history = self.history((plain, close), &earlier)?;
         let (cycles, drawn_later) = match &history {
             Some(row) => (Some(&*row.cycles), row.drawn_later(&row.cycles, cycle)),

@@ -181,8 +181,9 @@ impl SlotFold<'_> {
             return Ok(None);
         }
         let currency = body.map(|body| body.currency).filter(|currency| *currency != catalogue.currency);
-        let has_details = currency.is_some() || !postings.is_empty();
-        let details = has_details.then(|| Arc::new(BillDetails { currency, postings, correction: None }));
+        let unpriced = body.map_or(0, |body| body.unpriced.len() as u32);
+        let has_details = currency.is_some() || !postings.is_empty() || unpriced > 0;
+        let details = has_details.then(|| Arc::new(BillDetails { currency, postings, correction: None, unpriced }));
         let (payable, bytes) = (body.map_or(Money::ZERO, |body| body.payable), body.map(|body| encoder.encode(body)));
         let mut bill = PlainBill { number, body: bytes.map(body_hash), payable, archive: None, details };
         if is_stored {

@@ -36,6 +36,8 @@ pub(super) struct Issuer<'a> {
     bills: Vec<NewPlainBill>,
     corrections: Vec<CorrectionRow>,
     correction_bills: Vec<NewBills>,
+    /// The page's customers that have series without a charge, and how many.
+    unpriced: Vec<(u32, u32)>,
     /// The catalogue version of the customer before, with its currency and its days to pay.
     terms: Option<(Hash, Currency, u32)>,
     /// Packed balances that a bill without postings has left as they were. Many customers have the same.
@@ -61,6 +63,7 @@ impl<'a> Issuer<'a> {
             bills,
             corrections,
             correction_bills,
+            unpriced: Vec::new(),
             terms: None,
             unchanged: Box::default(),
         }
@@ -101,6 +104,7 @@ impl<'a> Issuer<'a> {
         self.page.add((&self.live.data, &before), (bill, listed), numbers.close.as_ref(), corrected.as_ref());
         self.live.data.roots.change_plain(number, |plain| *plain = after);
         forget_counters(self.live, number, self.cycle);
+        self.unpriced.extend(bill.details.as_ref().filter(|own| own.unpriced > 0).map(|own| (number, own.unpriced)));
 
         // Late usage that got no correction here gets a billing run.
         if before.late_due() > 0 && correction.is_none() {
@@ -122,6 +126,9 @@ impl<'a> Issuer<'a> {
                 add_page(data, self.cycle, HistoryPage { plain: Some(plain), ..Default::default() }, self.effects);
             self.keeper.book_plain(data, (self.cycle, page), &std::mem::take(&mut self.bills));
         }
+        self.unpriced
+            .drain(..)
+            .for_each(|(root, series)| _ = data.set_unpriced((root, self.cycle), series, self.keeper.now));
         if !self.corrections.is_empty() {
             let page = HistoryPage { corrections: std::mem::take(&mut self.corrections), ..Default::default() };
             add_page(data, self.cycle.previous(), page, self.effects);
@@ -155,9 +162,14 @@ impl<'a> Issuer<'a> {
             (correction, bill.as_ref()),
             (self.index, now),
         ));
-        let bills = vec![(bill.clone()?, correction.payable, given_back(cycle, &correction.postings, &plain.name))];
+        let bills = vec![(
+            bill.clone()?,
+            Kind::Correction,
+            correction.payable,
+            given_back(cycle, &correction.postings, &plain.name),
+        )];
         let inputs = correction.inputs.clone();
-        self.correction_bills.push(NewBills { root, cycle, kind: Kind::Correction, inputs, bills });
+        self.correction_bills.push(NewBills { root, cycle, inputs, bills });
         bill
     }
 }

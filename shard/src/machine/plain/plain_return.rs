@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes};
 use super::plain_extras::{OwnDocuments, pack_carried};
-use super::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
+use super::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles, STANDARD_VERSION};
 use crate::account::directory::{ALWAYS, Membership};
 use crate::account::tree::Hierarchy;
 use crate::base::id::Slot;
@@ -66,7 +66,7 @@ impl RootRow {
     /// The same customer as a plain one, once all its cycles are stored.
     fn to_plain(&self, profiles: &mut Profiles) -> PlainRoot {
         let Hierarchy { root, catalogue, first, close, grace, .. } = &*self.hierarchy;
-        let version = self.contracts.first().filter(|own| own.effective == *first);
+        let version = self.contracts.first().filter(|own| own.effective == *first && own.version == STANDARD_VERSION);
         let standard =
             version.and_then(|own| Some((StandardContract::of_filled(&own.document, root, *first)?, own.stages)));
         let (shared, day) = standard.as_ref().map_or((0, 1), |((_, day), _)| (1, *day));

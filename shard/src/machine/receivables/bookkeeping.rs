@@ -50,10 +50,9 @@ pub(in crate::machine) struct Bookkeeper<'a> {
 pub(in crate::machine) struct NewBills {
     pub root: u32,
     pub cycle: CycleId,
-    pub kind: Kind,
     pub inputs: Inputs,
-    /// Each with what it asks for, and what it takes back.
-    pub bills: Vec<(IssuedBill, Money, Option<Reversal>)>,
+    /// Each with its kind, its amount payable, and what it takes back.
+    pub bills: Vec<(IssuedBill, Kind, Money, Option<Reversal>)>,
 }
 
 /// A bill of a plain customer that goes into the page that is being filled.
@@ -167,9 +166,11 @@ impl Bookkeeper<'_> {
 
     /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print.
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
-        let NewBills { root, cycle, kind, inputs, bills } = new;
+        let NewBills { root, cycle, inputs, bills } = new;
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
-        for (IssuedBill { payer, currency, number, issued_at, .. }, payable, reverses) in bills {
+        // The credit note of a void is booked together with the new bill, or its money would settle other bills.
+        let mut void: Option<(PayerKey, BookedBill)> = None;
+        for (IssuedBill { payer, currency, number, issued_at, .. }, kind, payable, reverses) in bills {
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
             let due = data.is_booked(&key, payable, self.catalogue(data, root).as_deref()).then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
@@ -179,11 +180,16 @@ impl Bookkeeper<'_> {
             });
             let event = EventKind::BillIssued { number, cycle, kind: kind.name().into(), payable, currency, due };
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
-            if let Some(due) = due {
-                self.update(data, &key, |own| {
-                    own.book(BookedBill { number, cycle, payable, currency, day, due, reverses })
-                });
+            let Some(due) = due else { continue };
+            let bill = BookedBill { number, cycle, payable, currency, day, due, reverses };
+            match void.take_if(|(payer, _)| *payer == key) {
+                Some((_, note)) => self.update(data, &key, |own| own.book_void(note, Some(bill))),
+                None if kind == Kind::Void && payable < Money::ZERO => void = Some((key, bill)),
+                None => self.update(data, &key, |own| own.book(bill)),
             }
+        }
+        if let Some((key, note)) = void {
+            self.update(data, &key, |own| own.book_void(note, None));
         }
     }
 
@@ -527,6 +533,7 @@ impl State {
             }
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
+            SlotAction::DismissUnpriced { cycle, .. } => data.set_unpriced((root, *cycle), 0, now),
         };
 
         let is_bought = paid.is_some() && matches!(command.action, Payer { action: PayerAction::Buy(_), .. });

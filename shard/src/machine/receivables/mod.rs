@@ -2,3 +2,4 @@
 
 pub(super) mod bookkeeping;
 pub mod books_query;
+mod unpriced;

@@ -513,6 +513,7 @@ fn billed(draw: &mut Draw, now: Timestamp) -> BilledRoot {
         amount: money(draw),
     };
     BilledRoot {
+        unpriced: None,
         root: draw.root(),
         cycle: draw.cycle(now),
         payables: bills.iter().map(|_| money(draw)).collect(),

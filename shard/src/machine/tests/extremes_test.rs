@@ -300,6 +300,7 @@ impl World {
             postings: postings(&bodies),
             run,
             archive,
+            unpriced: None,
             failure: None,
         })
     }

@@ -302,6 +302,7 @@ fn what_was_refunded_is_not_paid_back_again_by_a_correction() {
 fn fail(store: &mut TestBillStore, name: &str, run: Option<u64>) -> Done {
     let (bills, postings, failure) = (Vec::new(), Vec::new(), Some("too large".to_owned()));
     let billed = BilledRoot {
+        unpriced: None,
         root: account("acme"),
         cycle: cycle(name),
         bills,

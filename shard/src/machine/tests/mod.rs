@@ -14,4 +14,5 @@ mod refused_charges_test;
 mod returns_test;
 pub(super) mod test_bill_store;
 pub(super) mod test_shard;
+mod voids_test;
 mod year_returns_test;

@@ -9,7 +9,7 @@ use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::invoicing::cycle::{BillHash, BillingRun, IssuedBill};
-use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::billing::invoicing::kind::Cause;
 use crate::machine::command::{BilledRoot, Command, Done};
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::due::DueStep;
@@ -81,22 +81,32 @@ impl TestBillStore {
             let earlier: Vec<BillBody> = earlier.iter().map(|hash| self.bodies[hash].clone()).collect();
             let machine = run.as_ref().unwrap().inputs.machine;
             let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked);
-            return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None);
+            return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None, None);
         }
         let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
-        let bodies = source.bills(&earlier).unwrap();
+        let (cause, cycles) = (run.map(|run| run.cause), view.cycles(&root).unwrap());
+        let voided = cycles.bill_being_voided().map(|hash| &self.bodies[&hash]);
+        let documents = source.documents(cause.as_ref(), &earlier, voided).unwrap();
         let (run, archive) = match source.run {
             Some((index, archive)) => (Some(index), archive),
             None => (None, view.archive(&root, cycle).unwrap()),
         };
         let hash = *blake3::hash(&archive).as_bytes();
         self.archives.insert(hash, archive);
-        self.agree(name, bodies, run, Some(hash))
+        let archive = cause.is_none_or(|cause| cause.rates_cycle()).then_some(hash);
+        self.agree(name, documents.bodies, run, archive, documents.unpriced)
     }
 
     /// Agrees on bills, twice.
-    fn agree(&mut self, name: &str, bodies: Vec<BillBody>, run: Option<u64>, archive: Option<Hash>) -> Vec<Money> {
+    fn agree(
+        &mut self,
+        name: &str,
+        bodies: Vec<BillBody>,
+        run: Option<u64>,
+        archive: Option<Hash>,
+        unpriced: Option<u32>,
+    ) -> Vec<Money> {
         let (root, cycle) = (account("acme"), cycle(name));
         let mut bills = Vec::new();
         for body in &bodies {
@@ -112,6 +122,7 @@ impl TestBillStore {
             postings: postings(&bodies),
             run,
             archive,
+            unpriced,
             failure: None,
         };
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
@@ -157,8 +168,7 @@ impl TestBillStore {
         let cycles = self.shard.state.view().cycles(&account("acme")).unwrap();
         let bills = cycles.bills_of(cycle(name)).chain(cycles.refunds_of(cycle(name)));
         let row = |(run, bill): (Option<&BillingRun>, &IssuedBill)| {
-            let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
-            (bill.number, kind.name(), self.bodies[&bill.body_hash].payable.to_string())
+            (bill.number, bill.kind(run).name(), self.bodies[&bill.body_hash].payable.to_string())
         };
         bills.map(row).collect()
     }

@@ -317,6 +317,7 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
         postings: Vec::new(),
         run: None,
         archive: Some([9; 32]),
+        unpriced: None,
         failure: None,
     };
     Command::Billed { slot, roots: vec![billed] }

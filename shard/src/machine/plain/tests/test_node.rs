@@ -173,7 +173,7 @@ impl TestNode {
         let view = self.shard.state.view();
         let bytes = |hash: &Hash| self.content(hash);
         let body = |hash: &Hash| decode(bytes(hash)).unwrap();
-        let started = view.run_of(&root, cycle);
+        let (started, mut unpriced) = (view.run_of(&root, cycle), None);
         let (bodies, archive) = match started.as_ref().map(|own| (&own.cause, own.inputs.machine)) {
             Some((Cause::Refund(asked), machine)) => {
                 let cycles = view.cycles(&root).unwrap();
@@ -187,8 +187,9 @@ impl TestNode {
                 let what = run.map_or(UsageSelection::OnTime, |_| UsageSelection::AtRun(archive.as_deref()));
                 let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
                 let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| body(&bill.body_hash)).collect();
-                let bodies = source.bills(&earlier).unwrap();
-                (bodies, source.run.map(|(_, archive)| archive).or_else(|| view.archive(&root, cycle).ok()))
+                let documents = source.documents(None, &earlier, None).unwrap();
+                unpriced = documents.unpriced;
+                (documents.bodies, source.run.map(|(_, archive)| archive).or_else(|| view.archive(&root, cycle).ok()))
             }
         };
 
@@ -206,6 +207,7 @@ impl TestNode {
             cycle,
             run,
             archive,
+            unpriced,
             failure: None,
         }
     }

@@ -1,0 +1,114 @@
+//! Lists the documents of a cycle. Voided bills and one-off invoices are listed like any other, but rating and credit
+//! notes must not count them as part of what the cycle has charged.
+
+use std::collections::BTreeSet;
+
+use super::cycle::{BillingRun, Cycles, IssuedBill, OffCycleBills, Phase};
+use super::kind::{Cause, Kind, Refund};
+use crate::base::hash::Hash;
+use crate::base::id::AccountId;
+use crate::base::time::CycleId;
+
+/// A document with the run that issued it. The bills of a close have no run.
+type ListedBill<'a> = (Option<&'a BillingRun>, &'a IssuedBill);
+
+impl IssuedBill {
+    /// The payer and the position among its bills.
+    pub fn key(&self) -> (&AccountId, u64) {
+        (&self.payer, self.number)
+    }
+
+    /// Its kind, given the run that issued it. A void issues a credit note, a new bill, and corrections for any other
+    /// payers whom the corrected documents affect.
+    pub fn kind(&self, run: Option<&BillingRun>) -> Kind {
+        match run.map(|run| &run.cause) {
+            Some(Cause::Void(void)) if self.payer != void.payer => Kind::Correction,
+            Some(Cause::Void(void)) if self.number == void.credit_note => Kind::Void,
+            _ => run.map_or(Kind::Anniversary, BillingRun::kind),
+        }
+    }
+}
+
+impl Cycles {
+    /// The bills that a cycle has so far without its refunds, oldest first, with what made them: no billing run means
+    /// its close.
+    pub fn bills_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
+        let off_cycle = move |interim: bool| {
+            let off_cycle = self.off_cycle_of(cycle).filter(move |own_run| own_run.run.interim == interim);
+            off_cycle.filter(|own_run| own_run.run.kind() != Kind::Refund).flat_map(with_run)
+        };
+        let closed = match self.find(cycle).map(|cut| &cut.phase) {
+            Some(Phase::Issued { bills, .. }) => bills.as_slice(),
+            Some(Phase::Closing) | None => &[],
+        };
+        off_cycle(true).chain(closed.iter().map(|bill| (None, bill))).chain(off_cycle(false))
+    }
+
+    /// The refunds of a cycle's bills, oldest first.
+    pub fn refunds_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
+        self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() == Kind::Refund).flat_map(with_run)
+    }
+
+    pub fn off_cycle_of(&self, cycle: CycleId) -> impl Iterator<Item = &OffCycleBills> {
+        self.off_cycle.iter().filter(move |own_run| own_run.run.cycle == cycle)
+    }
+
+    /// A bill of a cycle that is not a refund.
+    pub fn bill(&self, cycle: CycleId, key: (&AccountId, u64)) -> Option<ListedBill<'_>> {
+        self.bills_of(cycle).find(|(_, bill)| bill.key() == key)
+    }
+
+    /// The body hash of the bill that the run in progress voids.
+    pub fn bill_being_voided(&self) -> Option<Hash> {
+        let BillingRun { cycle, cause: Cause::Void(void), .. } = self.run.as_ref()? else { return None };
+        Some(self.bill(*cycle, (&void.payer, void.number))?.1.body_hash)
+    }
+
+    /// The keys of a cycle's bills that were voided.
+    pub fn voided_bills(&self, cycle: CycleId) -> BTreeSet<(&AccountId, u64)> {
+        let voids = self.off_cycle_of(cycle).filter_map(|own| match &own.run.cause {
+            Cause::Void(void) => Some((&void.payer, void.number)),
+            _ => None,
+        });
+        voids.collect()
+    }
+
+    /// The bills that add up to a cycle's rated charges, oldest first, and then their refunds.
+    pub fn rated_documents(&self, cycle: CycleId) -> impl Iterator<Item = ListedBill<'_>> {
+        let mut excluded = BTreeSet::new();
+        for own in self.off_cycle_of(cycle) {
+            match &own.run.cause {
+                Cause::Void(void) => excluded.extend([(&void.payer, void.number), (&void.payer, void.credit_note)]),
+                Cause::Refund(refund) if !excluded.contains(&(&refund.payer, refund.number)) => {}
+                Cause::Refund(_) | Cause::OneOff(_) => excluded.extend(own.bills.iter().map(IssuedBill::key)),
+                _ => {}
+            }
+        }
+        self.bills_of(cycle).chain(self.refunds_of(cycle)).filter(move |(_, bill)| !excluded.contains(&bill.key()))
+    }
+
+    /// The other documents that limit a credit for a bill: the refunds of a one-off invoice, or else all rated bills
+    /// and refunds that its payer has in the cycle.
+    pub(super) fn related_documents(&self, cycle: CycleId, (run, bill): ListedBill<'_>) -> Vec<ListedBill<'_>> {
+        if bill.kind(run) != Kind::OneOff {
+            let is_other = |(_, own): &ListedBill<'_>| own.payer == bill.payer && own.number != bill.number;
+            return self.rated_documents(cycle).filter(is_other).collect();
+        }
+        let credits_it =
+            |run: &BillingRun| matches!(&run.cause, Cause::Refund(own) if (&own.payer, own.number) == bill.key());
+        self.refunds_of(cycle).filter(|(run, _)| run.is_some_and(credits_it)).collect()
+    }
+
+    /// The hashes of the bill that is refunded, and of the other documents that limit the refund.
+    pub fn refund_of(&self, cycle: CycleId, refund: &Refund) -> Option<(Hash, Vec<Hash>)> {
+        let billed = self.bill(cycle, (&refund.payer, refund.number))?;
+        Some((
+            billed.1.body_hash,
+            self.related_documents(cycle, billed).iter().map(|(_, bill)| bill.body_hash).collect(),
+        ))
+    }
+}
+
+fn with_run(own_run: &OffCycleBills) -> impl Iterator<Item = ListedBill<'_>> {
+    own_run.bills.iter().map(|bill| (Some(&own_run.run), bill))
+}

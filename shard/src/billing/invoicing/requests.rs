@@ -1,0 +1,167 @@
+//! Checks requests for credit notes, voids and one-off invoices, and recognises those that are repeated.
+
+use super::cycle::{BillingRun, Cycles, IssuedBill};
+use super::kind::{Cause, Kind, OneOff, REFUND_TEXT_MAX, Refund, Void};
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::{Money, SCALE};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
+use crate::base::wide::power_of_ten;
+use crate::billing::body::bill::bill_number;
+
+impl Cycles {
+    /// The run that an earlier copy of a request has started.
+    ///
+    /// # Errors
+    /// An earlier request had the same key, but other contents.
+    pub fn repeated(&self, cycle: CycleId, cause: &Cause) -> Result<Option<BillingRun>, Refusal> {
+        match cause {
+            Cause::Refund(refund) => self.refunded(cycle, refund),
+            Cause::Void(void) => self.voided(void),
+            Cause::OneOff(one_off) => self.invoiced(one_off),
+            _ => Ok(None),
+        }
+    }
+
+    /// The refund of that reference, where it was made before.
+    fn refunded(&self, cycle: CycleId, refund: &Refund) -> Result<Option<BillingRun>, Refusal> {
+        let of_bill = |own: &Refund| (&own.payer, own.number) == (&refund.payer, refund.number);
+        for own_run in self.off_cycle.iter().filter(|own_run| own_run.run.cycle == cycle) {
+            match &own_run.run.cause {
+                Cause::Refund(own) if of_bill(own) && own.reference == refund.reference => {
+                    if own == refund {
+                        return Ok(Some(own_run.run.clone()));
+                    }
+                    let detail = format!(
+                        "this bill already has a credit note with reference '{}', for the amount {} and the reason \
+                         '{}'; use a different reference",
+                        own.reference, own.amount, own.reason
+                    );
+                    return Err(Refusal::new(Reason::VersionConflict, detail));
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn voided(&self, void: &Void) -> Result<Option<BillingRun>, Refusal> {
+        let found = self.runs().find_map(|run| match &run.cause {
+            Cause::Void(own) if (&own.payer, own.number) == (&void.payer, void.number) => Some((run, own)),
+            _ => None,
+        });
+        let Some((run, known)) = found else { return Ok(None) };
+        let is_used = |json: &Vec<u8>| run.inputs.contract.is_some_and(|(_, hash)| blake3::hash(json) == hash);
+        if (&known.reason, known.latest_catalogue) == (&void.reason, void.latest_catalogue)
+            && void.contract.as_ref().is_none_or(is_used)
+        {
+            return Ok(Some(run.clone()));
+        }
+        let detail = format!(
+            "{} was already voided by {}; to change it again, void the bill that replaced it",
+            bill_number(&void.payer, void.number),
+            bill_number(&void.payer, known.credit_note)
+        );
+        Err(Refusal::new(Reason::VersionConflict, detail))
+    }
+
+    fn invoiced(&self, one_off: &OneOff) -> Result<Option<BillingRun>, Refusal> {
+        let found = self.runs().find_map(|run| match &run.cause {
+            Cause::OneOff(own) if (&own.payer, &own.reference) == (&one_off.payer, &one_off.reference) => {
+                Some((run, own))
+            }
+            _ => None,
+        });
+        if found.is_some_and(|(_, known)| known.digest != one_off.digest) {
+            let detail = format!(
+                "payer '{}' already has a one-off invoice with reference '{}' and other lines; use a different reference",
+                one_off.payer, one_off.reference
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        Ok(found.map(|(run, _)| run.clone()))
+    }
+
+    /// The finished runs in memory, and the one in progress.
+    fn runs(&self) -> impl Iterator<Item = &BillingRun> {
+        self.off_cycle.iter().map(|own| &own.run).chain(&self.run)
+    }
+
+    pub(super) fn check_refund(&self, cycle: CycleId, refund: &Refund) -> Result<(), Refusal> {
+        let (_, bill) = self.creditable(cycle, (&refund.payer, refund.number))?;
+        check_amount(refund.amount, bill.currency)?;
+        check_text("reason", &refund.reason)?;
+        check_text("reference", &refund.reference)
+    }
+
+    /// Checks a request for a void, and fills in what its run will issue.
+    pub(crate) fn complete_void(&self, cycle: CycleId, void: &Void) -> Result<Void, Refusal> {
+        let (run, bill) = self.creditable(cycle, (&void.payer, void.number))?;
+        check_text("reason", &void.reason)?;
+        let related = self.related_documents(cycle, (run, bill));
+        if let Some((_, refund)) = related.iter().find(|(run, own)| own.kind(*run) == Kind::Refund) {
+            let detail = format!(
+                "{} cannot be voided, because credit note {} has already reversed charges of {cycle}; credit the rest \
+                 with 'bills refund', and bill the right amount with 'bills create'",
+                bill_number(&bill.payer, bill.number),
+                bill_number(&refund.payer, refund.number)
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+
+        let replacement = match bill.kind(run) {
+            Kind::OneOff => None,
+            _ if cycle < self.open => Some(Kind::Reissue),
+            kind => Some(kind),
+        };
+        if replacement.is_none() && void.contract.is_some() {
+            let detail = "a one-off invoice is not reissued; void it without a contract, apply the contract, and then \
+                          create a new invoice";
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        let credit_note = self.chains.get(&void.payer).map_or(0, |chain| chain.count) + 1;
+        Ok(Void { credit_note, replacement, ..void.clone() })
+    }
+
+    /// A bill that a credit note can refer to.
+    fn creditable(
+        &self,
+        cycle: CycleId,
+        key @ (payer, number): (&AccountId, u64),
+    ) -> Result<(Option<&BillingRun>, &IssuedBill), Refusal> {
+        let Some((run, bill)) = self.bill(cycle, key) else {
+            let detail =
+                format!("cannot issue a credit note: payer '{payer}' has no bill number {number} in cycle {cycle}");
+            return Err(Refusal::new(Reason::NotFound, detail));
+        };
+        if bill.kind(run) == Kind::Void || self.voided_bills(cycle).contains(&key) {
+            let what = if bill.kind(run) == Kind::Void { "is a credit note" } else { "was voided" };
+            let detail =
+                format!("{} {what}, so it cannot be credited; specify the reissued bill", bill_number(payer, number));
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        Ok((run, bill))
+    }
+}
+
+fn check_text(what: &str, text: &str) -> Result<(), Refusal> {
+    if text.is_empty() || text.len() > REFUND_TEXT_MAX {
+        let detail =
+            format!("the {what} of a credit note has {} bytes, but must have 1 to {REFUND_TEXT_MAX}", text.len());
+        return Err(Refusal::new(Reason::InvalidValue, detail));
+    }
+    Ok(())
+}
+
+/// A refund is above zero and whole in the minor unit.
+fn check_amount(amount: Money, currency: Currency) -> Result<(), Refusal> {
+    let decimals = currency.minor_unit();
+    if amount <= Money::ZERO || amount.0 % power_of_ten(SCALE - decimals) != 0 {
+        let detail = format!(
+            "{amount} {currency} is not a valid amount for a credit note; use an amount above zero with at most \
+             {decimals} decimal places"
+        );
+        return Err(Refusal::new(Reason::InvalidValue, detail));
+    }
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! Replaces the contract of a cycle that already has bills, as part of a void.
+
+use std::sync::Arc;
+
+use super::amendment::check_plans;
+use super::root_row::AutomaticBills;
+use super::versions::{check_balances, check_successor};
+use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::time::CycleId;
+use crate::base::work::{APPLY_STEPS_MAX, Work};
+use crate::contract::document::ContractDocument;
+use crate::contract::terms::Contract;
+use crate::machine::state::{CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, RootRow};
+use crate::pricing::catalogue::Catalogue;
+
+impl RootRow {
+    /// Adds a contract version that governs from `cycle` until the next version begins. Other closed cycles keep the
+    /// version that they were billed with. `catalogue_of` gives the catalogue version of a cycle.
+    pub(in crate::machine) fn correct_contract(
+        &mut self,
+        cycle: CycleId,
+        json: &[u8],
+        catalogue_of: &dyn Fn(CycleId) -> Option<Arc<Catalogue>>,
+    ) -> Result<(), Refusal> {
+        let hash = *blake3::hash(json).as_bytes();
+        if self.contract_at(cycle).is_some_and(|own| own.hash == hash) {
+            return Ok(());
+        }
+        if json.len() > CONTRACT_BYTES_MAX || self.contracts.len() >= CONTRACT_VERSIONS_MAX {
+            let detail = format!(
+                "a customer can have at most {CONTRACT_VERSIONS_MAX} contract versions of {CONTRACT_BYTES_MAX} bytes"
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        let invalid = |detail: String| Refusal::new(Reason::InvalidDocument, detail);
+        let document = ContractDocument::from_json(json)
+            .map_err(|error| invalid(format!("the contract cannot be read: {error}")))?;
+        let (catalogue, work) = (catalogue_of(CycleId::LAST), Work::trusting(APPLY_STEPS_MAX));
+        let contract = Contract::compile_within(&document, catalogue.as_deref(), Some(&self.hierarchy), &work);
+        let contract = contract.map_err(|problems| refusal_of(&problems))?;
+        if contract.root != self.hierarchy.root || !contract.is_in_force(cycle) {
+            return Err(invalid(format!(
+                "the corrected contract must apply to customer '{}' in {cycle}; set `effective` to {cycle} or earlier, \
+                 and end the contract after that cycle",
+                self.hierarchy.root
+            )));
+        }
+
+        // Later bills have built on the subscriptions, and are not issued again.
+        let contract = Contract { effective: cycle, ..contract };
+        let position = self.contracts.partition_point(|own| own.effective <= cycle);
+        let replaced = self.contract_at(cycle).and_then(|own| ContractDocument::from_json(&own.document).ok());
+        if replaced.map(|own| own.subscriptions).unwrap_or_default() != document.subscriptions {
+            if position < self.contracts.len() || cycle.next() < self.cycles.open {
+                return Err(invalid(format!(
+                    "the subscriptions of {cycle} cannot be corrected, because later bills or contract versions depend \
+                     on them; leave `subscriptions` out, and settle the difference with a `custom_line` clause"
+                )));
+            }
+            check_plans(self, &contract, cycle, catalogue_of)?;
+        }
+        check_successor(self, &contract, catalogue.as_deref())?;
+        check_balances(self, self.hierarchy.payers(), Some(&contract))?;
+
+        let version = ContractVersion {
+            version: self.contracts.len() as u32 + 1,
+            hash,
+            effective: cycle,
+            until: document.until,
+            document: json.into(),
+            stages: contract.needed_stages(),
+            automatic: AutomaticBills::of(&contract),
+        };
+        Arc::make_mut(&mut self.contracts).insert(position, version);
+        Ok(())
+    }
+}

@@ -1,0 +1,117 @@
+//! Chooses the catalogue, the contract and the billing rules of a bill run, and starts it in the customer's row.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::base::id::CatalogueName;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::billing::invoicing::cycle::{BillingRun, Inputs, Step};
+use crate::billing::invoicing::kind::{Cause, Void};
+use crate::machine::state::{Blobs, CatalogueVersion, RootRow, governing};
+use crate::pricing::order::bits_of;
+
+/// The parts of a shard that a run depends on besides its customer.
+#[derive(Clone, Copy)]
+pub(super) struct RunContext<'a> {
+    pub catalogues: &'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
+    pub blobs: &'a dyn Blobs,
+    pub machine: u32,
+    pub index: u64,
+    pub at: Timestamp,
+}
+
+impl RunContext<'_> {
+    /// Starts a run. A rejection may leave `row` half changed, so the caller passes a copy.
+    pub fn start(&self, row: &mut RootRow, cycle: CycleId, cause: &Cause) -> Result<Step<BillingRun>, Refusal> {
+        if matches!(cause, Cause::Void(_) | Cause::OneOff(_)) {
+            if self.machine == FIRST_MACHINE {
+                let detail = "voids and one-off invoices need every node to run this release; finish the upgrade first";
+                return Err(Refusal::new(Reason::InvalidValue, detail));
+            }
+            row.cycles.check_in_memory(cycle)?;
+            if let Some(known) = row.cycles.repeated(cycle, cause)? {
+                return Ok(Step { now: known, changed: false });
+            }
+        }
+        let run = match cause {
+            Cause::Void(void) => self.void(row, cycle, void)?,
+            Cause::OneOff(own) if !row.hierarchy.payers().contains(&own.payer) => {
+                let detail = format!(
+                    "account '{}' is not a payer of customer '{}'; specify one of the customer's payers",
+                    own.payer, row.hierarchy.root
+                );
+                return Err(Refusal::new(Reason::UnknownAccount, detail));
+            }
+            _ => self.run(row, cycle, cause.clone()),
+        };
+        if run.cause.takes_late_usage() {
+            row.check_settled(cycle)?;
+        }
+        Arc::make_mut(&mut row.cycles).start_run(run)
+    }
+
+    /// A run under the documents of its cycle.
+    pub fn run(&self, row: &RootRow, cycle: CycleId, cause: Cause) -> BillingRun {
+        let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
+        let (interim, mut inputs) =
+            (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, self.catalogues, self.machine)));
+
+        // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
+        // current ones, or an old bill could be over-refunded for ever. A void cancels the result of the old ones.
+        if matches!(cause, Cause::Refund(_) | Cause::Void(_)) {
+            inputs.machine = inputs.machine.max(self.machine);
+        }
+
+        // Prices that were added since the close apply to the usage that had none.
+        let adds_prices = |version: &&CatalogueVersion| {
+            let [added, billed] = [&version.hash, &inputs.catalogue_hash].map(|hash| self.blobs.catalogue(hash));
+            added.zip(billed).is_some_and(|(added, billed)| added.extends(&billed))
+        };
+        if let Some(version) = self
+            .version(row, cycle)
+            .filter(|_| cause.takes_late_usage() && self.machine > FIRST_MACHINE)
+            .filter(adds_prices)
+        {
+            (inputs.catalogue_version, inputs.catalogue_hash) = (version.version, version.hash);
+        }
+        BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs }
+    }
+
+    /// The run of a void. Its corrected contract becomes a version in `row`.
+    fn void(&self, row: &mut RootRow, cycle: CycleId, void: &Void) -> Result<BillingRun, Refusal> {
+        let mut void = row.cycles.complete_void(cycle, void)?;
+        if void.latest_catalogue && cycle >= row.cycles.open {
+            let detail = format!(
+                "cycle {cycle} is still open; apply a catalogue version with `effective: {cycle}`, and void the bill \
+                 without asking for the latest catalogue"
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        if let Some(json) = void.contract.take() {
+            let before = row.clone();
+            row.correct_contract(cycle, &json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
+        }
+
+        let latest = self.version(row, CycleId::LAST).filter(|_| void.latest_catalogue);
+        let mut run = self.run(row, cycle, Cause::Void(void));
+        let contract = row.contract_at(cycle);
+        run.inputs.contract = contract.map(|own| (own.version, own.hash));
+        if let Some(latest) = latest {
+            (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
+        }
+        let offered = self.blobs.catalogue(&run.inputs.catalogue_hash).map(|own| bits_of(&own.stages));
+        if contract.zip(offered).is_some_and(|(contract, offered)| contract.stages & !offered != 0) {
+            let detail = format!(
+                "the catalogue for {cycle} omits stages that the contract needs; list them in the contract's `stages`"
+            );
+            return Err(Refusal::new(Reason::InvalidDocument, detail));
+        }
+        Ok(run)
+    }
+
+    fn version(&self, row: &RootRow, cycle: CycleId) -> Option<&CatalogueVersion> {
+        governing(self.catalogues.get(&row.hierarchy.catalogue)?, &row.hierarchy.root, cycle)
+    }
+}

@@ -56,11 +56,13 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
             .collect());
     }
     let body = &invoice.body;
-    let mut exact: BTreeMap<SumKind, (Money, Money)> = BTreeMap::new();
+    // The tax of a moved credit note is rounded apart from the bill's own, as it was on that credit note.
+    let mut exact: BTreeMap<(SumKind, bool), (Money, Money)> = BTreeMap::new();
     let rated = body.rated_lines().len();
     for line in body.lines.iter().filter(|line| line.kind() != LineKind::Rounding) {
+        let is_credit = line.id as usize > rated;
         // A bill was summed without overflow when it was made, so parts of it can be.
-        let (amount, base) = exact.entry(sum_of(invoice, line, line.id as usize > rated)).or_default();
+        let (amount, base) = exact.entry((sum_of(invoice, line, is_credit), is_credit)).or_default();
         amount.0 += line.amount.0;
         if let (LineKind::Tax, Source::Clause { base: own, .. }) = (line.kind(), &line.source) {
             base.0 += own.0;
@@ -68,17 +70,19 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
     }
 
     // The sums before taxes are rounded together, so that they come to what the taxes are taken of.
-    let sum =
-        |(kind, (amount, base))| Ok(Sum { kind, amount: invoice.converted(amount)?, base: invoice.converted(base)? });
+    let sum = |((kind, _), (amount, base))| {
+        Ok(Sum { kind, amount: invoice.converted(amount)?, base: invoice.converted(base)? })
+    };
     let mut sums = exact.into_iter().map(sum).collect::<Result<Vec<Sum>, Error>>()?;
     let step = power_of_ten(SCALE - body.currency.minor_unit());
     let rounded =
         |amount: i128| multiply_divide(amount, 1, step, Rounding::HalfUp).map_or(amount, |steps| steps * step);
     let net: Vec<i128> = sums.iter().filter(|own| !own.is_tax()).map(|own| own.amount.0).collect();
     let mut net = in_steps(rounded(net.iter().sum()), step, &net).into_iter();
-    for sum in &mut sums {
+    for mut sum in std::mem::take(&mut sums) {
         sum.amount.0 = if sum.is_tax() { rounded(sum.amount.0) } else { net.next().unwrap_or_default() };
         sum.base.0 = rounded(sum.base.0);
+        add(&mut sums, sum);
     }
 
     if body.machine == FIRST_MACHINE {

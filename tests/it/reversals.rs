@@ -239,14 +239,14 @@ fn half_a_cent_of_a_prorated_tier_is_rounded_up() {
 
 #[test]
 fn a_credit_note_that_a_switch_has_transferred_is_not_credited_again() {
-    // The new fee has another tax rate. In December it also ends within the cycle of the switch.
-    for month in [2, 12] {
+    // In December the new fee ends within the cycle of the switch, and has another tax rate.
+    for (month, percent) in [(2, "20"), (12, "10")] {
         let mut acme = Customer::new(&[vat("20", false)]);
         acme.contract["subscriptions"] = upgrade_in_february();
         acme.contract["subscriptions"][0]["changes"][0]["from"] = json!(format!("2025-{month:02}-01"));
         acme.bill(1, 0);
         acme.credit(0, "24");
-        acme.contract["clauses"][0] = vat("10", false);
+        acme.contract["clauses"][0] = vat(percent, false);
         acme.bill(month, 0);
         acme.credit(0, "9999");
         acme.credit(2, "9999");

@@ -276,3 +276,13 @@ fn a_fee_that_is_billed_at_once_has_its_discount_and_its_tax() {
     assert_eq!([acme.latest(), acme.refund("2024-09", "9999", None)], ["1080 (180)", "-1080 (-180)"]);
     assert_eq!(acme.close("2024-09", 0), "");
 }
+
+#[test]
+fn a_tax_that_a_further_bill_has_reversed_is_not_credited_again() {
+    // The rate falls from 20 % to 10 % after an interim bill. The cycle costs 300 + 30, of which 120 were billed.
+    let mut acme = Customer::new(&[vat(&[], "20")], "");
+    assert_eq!(acme.correct("2024-09", 10_000), "120 (20)");
+    acme.store.contract(&format!(r#""clauses":[{}]"#, vat(&[], "10")));
+    assert_eq!(acme.close("2024-09", 20_000), "210 (10)");
+    assert_eq!(acme.refund("2024-09", "110", None), "-110 (-10)");
+}

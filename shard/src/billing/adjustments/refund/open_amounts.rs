@@ -7,6 +7,7 @@ use super::charges::{Charge, reversed_charges};
 use super::{Balances, is_of_bill};
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::adjustments::paid_terms::taxes_of;
 use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
@@ -25,8 +26,16 @@ pub(super) fn of_bill(
     let mut open = open_amounts(billed, &own_notes, for_bill)?;
     let of_cycle = open_amounts(billed, &Vec::from_iter(others), for_cycle)?;
     for (name, service) in &mut open.0 {
-        if let Some(lower) = of_cycle.0.get(name).filter(|of_cycle| of_cycle.gross() <= service.gross()) {
-            *service = lower.clone();
+        let Some(of_cycle) = of_cycle.0.get(name) else { continue };
+        let is_lowered = |(key, tax): (&TaxKey, &TaxAmount)| {
+            !key.is_in_prices && of_cycle.taxes.get(key).map_or(0, |own| own.amount) < tax.amount
+        };
+        let weights = service.gross_by_charge();
+        if of_cycle.gross() <= service.gross() {
+            *service = of_cycle.clone();
+        } else if service.taxes.iter().any(is_lowered) && !weights.is_empty() {
+            // A further bill has reversed a tax of this one, so the charges have the cycle's taxes by now.
+            *service = of_cycle.part((service.gross(), false), &weights, MinorUnit::of(billed));
         }
     }
     Some(open)
@@ -97,12 +106,22 @@ pub(super) fn is_proration_credit(bill: &BillBody) -> impl Fn(&Line) -> bool {
     }
 }
 
-/// The credit notes for an old fee that a plan change has transferred to the new fees of this bill, with the taxes that
-/// they have returned. `None` on overflow.
+/// The credit notes for an old fee that a plan change has transferred to the new fees of this bill. They count with the
+/// taxes of a fee that outlasts the cycle, and otherwise with their own. `None` on overflow.
 pub(super) fn transferred_credits(bill: &BillBody) -> Option<Vec<Charge>> {
     let postings: Balances = bill.balances.iter().map(|own| (own.key.clone(), own.change)).collect();
     let mut credits = Vec::new();
     for transfer in bill.transferred_credits() {
+        let mut fees = bill.balances.iter().filter(|own| own.key.kind == BalanceKind::PaidAhead && own.change.0 > 0);
+        if let Some(fee) = fees.find(|own| own.key.refunded() == transfer.key) {
+            credits.push(Charge {
+                key: fee.key.clone(),
+                reversed: transfer.change,
+                taxes: taxes_of(&postings, &fee.key),
+            });
+            continue;
+        }
+
         let mut by_base: BTreeMap<Money, Vec<PaidTax>> = BTreeMap::new();
         for (tax, base) in RefundedTaxes::read([&postings, &Balances::new()], &transfer.key)?.bases {
             by_base.entry(base).or_default().push(tax);

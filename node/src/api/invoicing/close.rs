@@ -20,7 +20,7 @@ use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tokio::time::{Instant, sleep};
 
-use super::issued;
+use super::{issued, numbers};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::drive::admin::versions;
@@ -28,6 +28,7 @@ use crate::replica::actor::Read;
 use crate::routing::context::Context;
 use crate::routing::recall;
 use crate::routing::shard_client::{self, Freshness};
+use crate::tables::numbering::PAUSED;
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -206,6 +207,9 @@ pub(super) async fn made(
 
         // A timeout is not an error, since the close continues without the caller.
         if Instant::now() >= deadline {
+            if numbers::is_blocking(context) {
+                return Err(ApiError::unavailable(PAUSED));
+            }
             return Ok(out("closing", Vec::new()));
         }
         sleep(LOOK_INTERVAL).await;

@@ -112,6 +112,9 @@ export function save(file: Blob, name: string) {
 /** Names a request, so that a node does it once however often it is sent. */
 export const newReference = () => `console-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
 
+/** The number from the issuer's series, or else the bill's id. */
+export const printedNumber = (bill: { number: string; invoice_number: string }) => bill.invoice_number || bill.number;
+
 /** Opens a printed bill in a tab of its own. The tab is made first, while the click still counts. */
 export async function print(customer: string, number: string) {
   const tab = window.open();

@@ -84,7 +84,7 @@ const LABELS: Record<string, string> = {
   ...{ under_way: "pending", contested: "disputed", objected: "disputed", refused: "declined", dropped: "cancelled" },
   ...{ weak: "soft decline", dead: "unusable", asked: "evidence requested", taken: "funds withdrawn" },
   ...{ unplaced: "unmatched", set_aside: "undelivered", step: "dunning", terms: "collection policy" },
-  ...{ dispute: "card dispute", untold: "inconclusive" },
+  ...{ dispute: "card dispute", untold: "inconclusive", one_off: "one-off invoice" },
 };
 export const labelOf = (value: string) => LABELS[value] ?? value.replaceAll("_", " ");
 

@@ -1,6 +1,6 @@
 // What the console and a customer's own page both show of one customer: its open months, what is left, and its bills.
 import { useState } from "preact/hooks";
-import { call, download, print, type Schemas } from "../api";
+import { call, download, print, printedNumber, type Schemas } from "../api";
 import { link, useLoad } from "../hooks";
 import { groups, money, monthName, number, rounded, sum } from "../numbers";
 import { Action, Bar, Card, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
@@ -62,7 +62,13 @@ export function BillList({ customer }: { customer: string }) {
                       <Status of="lost" />
                     ) : (
                       <>
-                        <a href={link(["bills", customer, bill.number])}>{bill.number}</a>
+                        <a href={link(["bills", customer, bill.number])}>{printedNumber(bill)}</a>
+                        {bill.status === "voided" && (
+                          <>
+                            {" "}
+                            <Status of="voided" />
+                          </>
+                        )}
                         <div class="narrow quiet">{month(bill)}</div>
                       </>
                     ),

@@ -1,5 +1,5 @@
 // One bill or estimate. A line opens into why it is so; each step leads on to the price, the clause or the counter.
-import { call, newReference, download, may, print, Problem, type Schemas } from "../api";
+import { call, newReference, download, may, print, printedNumber, Problem, type Schemas } from "../api";
 import { changed, filter, link, type Query, useLoad } from "../hooks";
 import {
   count,
@@ -58,11 +58,11 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
     const bill = (await call("Bills.Show", { customer, number })).bills[0] as Bill;
     const listed = await call("Bills.List", { customer, payer: bill.detail.payer, cycle: bill.detail.cycle });
     const shown = listed.bills
-      .filter((own) => own.kind === "refund")
+      .filter((own) => own.kind === "refund" || own.kind === "void")
       .map((own) => call("Bills.Show", { customer, number: own.number }));
     const refunds = (await Promise.all(shown))
       .map((own) => own.bills[0] as Bill)
-      .filter((own) => refunded(own) === number);
+      .filter((own) => refunded(own) === bill.number);
     return { bill, refunds, left: sum([bill, ...refunds].map((own) => own.detail.payable)) };
   };
   const state = useLoad(read, [customer, number]);
@@ -77,14 +77,19 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
     </>
   );
   return (
-    <Page title={number} above={<Above customer={customer} cycle={bill?.detail.cycle} />} actions={actions}>
+    <Page
+      title={bill ? printedNumber(bill) : number}
+      above={<Above customer={customer} cycle={bill?.detail.cycle} />}
+      actions={actions}
+    >
       <Loaded state={state}>
         {({ bill, refunds }) => (
           <>
-            {refunds.map(({ number, detail }) => (
+            {refunds.map(({ detail, ...note }) => (
               <Notice tone="warn">
-                Credit note <a href={link(["bills", customer, number])}>{number}</a> credited {detail.currency}{" "}
-                {money(detail.payable.slice(1), detail.currency)}: {detail.refund!.reason}
+                Credit note <a href={link(["bills", customer, note.number])}>{printedNumber(note)}</a>{" "}
+                {note.kind === "void" ? "voided" : "credited"} {detail.currency}{" "}
+                {money(detail.payable.replace("-", ""), detail.currency)}: {detail.refund!.reason}
               </Notice>
             ))}
             <Body bill={bill} query={query} />
@@ -118,7 +123,7 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
       <p>
         Issued:{" "}
         {reply.bills.map((own) => (
-          <a href={link(["bills", customer, own.number])}>{own.number} </a>
+          <a href={link(["bills", customer, own.number])}>{printedNumber(own)} </a>
         ))}
       </p>
     );
@@ -161,7 +166,7 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
                 Already billed and not included in this estimate:{" "}
                 {issued.map((own) => (
                   <>
-                    <a href={link(["bills", customer, own.number])}>{own.number}</a>{" "}
+                    <a href={link(["bills", customer, own.number])}>{printedNumber(own)}</a>{" "}
                   </>
                 ))}
               </Notice>
@@ -215,7 +220,7 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
             `${detail.currency}\u00a0${money(detail.payable, detail.currency)}`,
             detail.exchange && `1 ${currency} = ${detail.exchange.rate} ${detail.currency}`,
           ],
-          ["Payer", detail.payer],
+          ["Payer", detail.payer, !!bill.invoice_number && `bill ${bill.number}`],
           ["Month", monthName(detail.cycle), bill.kind !== "anniversary" && labelOf(bill.kind)],
           !!bill.issued_at && [
             "Issued",
@@ -452,8 +457,8 @@ function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): 
       const isCut = exact(made.payable) !== -exact(amount);
       return (
         <Notice tone={isCut ? "warn" : "good"}>
-          Credit note <a href={link(["bills", customer, made.number])}>{made.number}</a> was issued for {currency}{" "}
-          {money(made.payable.slice(1), currency)}.{isCut && " Later bills already credited the rest."}
+          Credit note <a href={link(["bills", customer, made.number])}>{printedNumber(made)}</a> was issued for{" "}
+          {currency} {money(made.payable.slice(1), currency)}.{isCut && " Later bills already credited the rest."}
         </Notice>
       );
     };
@@ -470,7 +475,7 @@ function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): 
     );
   };
   return (
-    <Opener label="Credit note…" title={`Credit note for ${bill.number}`} onClose={onClose}>
+    <Opener label="Credit note…" title={`Credit note for ${printedNumber(bill)}`} onClose={onClose}>
       <Form submit="Review" action={review}>
         <Field label={`Amount in ${currency}, including tax (at most ${money(left, currency)})`}>
           <input name="amount" inputMode="decimal" required />

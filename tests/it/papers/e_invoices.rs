@@ -39,6 +39,8 @@ async fn issue_bills(shop: &Shop) -> anyhow::Result<()> {
         ("credit", format!("{VAT}, {{ id: welcome, mechanism: credit, stage: after, amount: 10 }}")),
         ("covered", format!("{VAT}, {{ id: welcome, mechanism: credit, stage: after, amount: 99 }}")),
         ("prepaid", format!("{VAT}, {{ id: advance, mechanism: prepayment, amount: 100, purchase: true }}")),
+        ("drawn", format!("{VAT}, {{ id: advance, mechanism: prepayment, amount: 20 }}")),
+        ("refunded", VAT.to_owned()),
         ("yen", format!("{VAT}, {yen}")),
         ("late", VAT.to_owned()),
         ("plan", VAT.to_owned()),
@@ -56,13 +58,18 @@ async fn issue_bills(shop: &Shop) -> anyhow::Result<()> {
     shop.run(&format!("usage push -f {}", shop.file("usage.csv", &usage)?)).await?;
     shop.bill(1).await?;
 
-    let less = shop.file("less.csv", &format!("{header}less,late,api,calls,-400,2026-09-05,late0\n"))?;
-    shop.run(&format!("usage push -f {less}")).await?;
-    shop.run("bills issue --customer late --cycle 2026-09").await?;
+    shop.run("bills refund --customer refunded --bill refunded-0001 --amount 66.37 --reason outage").await?;
+    for id in ["late", "refunded"] {
+        let less = shop.file(&format!("{id}.csv"), &format!("{header}{id},{id},api,calls,-400,2026-09-05,{id}0\n"))?;
+        shop.run(&format!("usage push -f {less}")).await?;
+        shop.run(&format!("bills issue --customer {id} --cycle 2026-09")).await?;
+    }
     for (id, amount) in [("rates", "63.46"), ("gross", "60.77"), ("zero", "10"), ("credit", "11.90"), ("yen", "1190")] {
         shop.run(&format!("bills refund --customer {id} --bill {id}-0001 --amount {amount} --reason outage")).await?;
     }
-    Ok(())
+    shop.run("bills void --customer plan --bill plan-0001 --reason address --confirm").await?;
+    let lines = "--line Workshop 2 450 --tax-percent 19 --line Handbook 3 19.90 --tax-percent 0";
+    shop.run(&format!("bills create --customer drawn --reference order {lines}")).await
 }
 
 /// Business terms by bill, as `check_e_invoices.py` reads them from both syntaxes.
@@ -81,15 +88,22 @@ fn expected_terms() -> Vec<(&'static str, Value)> {
         ("credit-0001", json!({ "bases": "50.77", "tax": "9.65", "iban": "DE89370400440532013000" })),
         ("credit-0002", json!({ "bases": "10.00", "tax": "1.90", "iban": "" })),
         ("covered-0001", json!({ "bases": "0.00", "payable": "0.00", "seller": "Müller & Söhne <Cloud> GmbH" })),
-        // The purchase is taxed, and it pays for all usage.
+        // The purchase of a prepayment is taxed, and a drawdown is not taxed again: 40.77 × 0.19 = 7.7463.
+        ("drawn-0001", json!({ "bases": "40.77", "tax": "7.75" })),
         ("prepaid-0001", json!({ "bases": "100.00", "payable": "119.00" })),
         // 60.77 × 161.5 = 9814.355, whose tax is 1864.73 yen. 1865 / 161.5 = 11.548 and 190 / 161.5 = 1.176 euros.
         ("yen-0001", json!({ "bases": "9814", "tax": "1865; 11.55", "payable": "11679" })),
         ("yen-0002", json!({ "bases": "1000", "tax": "190; 1.18" })),
         // 400 × 0.0333 = 13.32. The month's tax falls from 11.55 to 47.45 × 0.19 = 9.02.
         ("late-0002", json!({ "type": "381", "bases": "13.32", "tax": "2.53", "corrects": "late-0001" })),
+        // The same correction after a refund returns only the 72.32 − 66.37 that are left.
+        ("refunded-0003", json!({ "type": "381", "categories": "S", "payable": "5.95" })),
         // Half a month of the plan costs 15.00.
         ("plan-0001", json!({ "bases": "75.77", "tax": "14.40" })),
+        ("plan-0002", json!({ "type": "381", "products": "E-books; Searches; Team plan; Video", "tax": "14.40" })),
+        ("plan-0003", json!({ "type": "380", "bases": "75.77" })),
+        // 2 × 450 at 19 % and 3 × 19.90 at 0 %.
+        ("drawn-0002", json!({ "products": "Workshop; Handbook", "bases": "900.00; 59.70", "tax": "171.00" })),
     ]
 }
 

@@ -6,6 +6,7 @@ use reckoner_shard::base::e_invoice::{self, DECIMALS_MAX, FieldGap, vat_id};
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
+use reckoner_shard::billing::bill::Line;
 use reckoner_shard::books::instrument::check_iban;
 use reckoner_shard::contract::document_tax::TaxTreatment;
 
@@ -87,9 +88,13 @@ impl VatCategory {
         if !tax.rate.is_zero() {
             return Ok(VatCategory { code: "S", rate: tax.rate });
         }
-        let unknown =
-            || format!("its contract has no rate '{}' of 0 % whose `treatment` says why no tax is due", tax.name);
-        Ok(match invoice.zero_rate(&tax.name).ok_or_else(unknown)?.treatment {
+
+        // A one-off invoice can have its own rates. Any other unknown rate comes from an earlier contract.
+        let rate = invoice.zero_rate(&tax.name);
+        if rate.is_none() && !invoice.refunds.as_deref().unwrap_or(invoice).body.lines.iter().any(Line::is_one_off) {
+            return Err(format!("its contract has no rate '{}' whose `treatment` says why no tax is due", tax.name));
+        }
+        Ok(match rate.and_then(|rate| rate.treatment) {
             None | Some(TaxTreatment::ZeroRated) => ZERO_RATED,
             Some(TaxTreatment::Exempt) => EXEMPT,
             Some(TaxTreatment::ReverseCharge) => REVERSE_CHARGE,
@@ -205,7 +210,7 @@ fn check_amounts(
     if totals.lines.is_empty() {
         return Err("it has no lines".to_owned());
     }
-    if invoice.body.currency.minor_unit() > DECIMALS_MAX || is_too_fine(totals.payable) || is_too_fine(totals.settled) {
+    if invoice.body.currency.minor_unit() > DECIMALS_MAX || is_too_fine(totals.payable) {
         return Err(format!("its amounts have more than {DECIMALS_MAX} decimals"));
     }
     if breakdown.len() > 1 && breakdown.contains_key(&OUT_OF_SCOPE) {

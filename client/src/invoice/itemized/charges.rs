@@ -58,8 +58,7 @@ pub struct Service {
 
 pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error> {
     let body = &invoice.body;
-    let is_refund = body.refund.is_some() && !body.is_void();
-    if body.machine == FIRST_MACHINE && (is_refund || !body.already_refunded.is_zero()) {
+    if body.machine == FIRST_MACHINE && (body.refund.is_some() || !body.already_refunded.is_zero()) {
         return Ok(vec![from_summary(invoice, sums)]);
     }
 
@@ -73,7 +72,7 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
         let (service, amount) = (services.entry(id).or_insert_with(new_service), invoice.converted(line.amount)?.0);
         match (line.kind(), &line.source) {
             (LineKind::Rounding, _) => {}
-            (LineKind::Refund, _) if amount == 0 => {}
+            (LineKind::Refund, _) if amount == 0 || is_offset(body, line) => {}
             (LineKind::Tax, Source::Clause { text, base, .. }) => {
                 let tax = service.taxes.entry((text.to_string(), line.rate.unwrap_or_default())).or_default();
                 tax.base += invoice.converted(*base)?.0;
@@ -89,6 +88,21 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
         }
     }
     Ok(services.into_values().collect())
+}
+
+/// The part of a bill's `already_refunded` that its lines do not assign to charges and taxes. It is normally zero.
+pub fn unassigned_refunds(invoice: &Invoice) -> Result<Money, Error> {
+    let body = &invoice.body;
+    if body.machine == FIRST_MACHINE {
+        return Ok(Money::ZERO);
+    }
+    let offsets = body.lines.iter().filter(|line| is_offset(body, line)).map(|line| line.amount.0);
+    Ok(Money(body.already_refunded.0 + invoice.converted(Money(offsets.sum()))?.0))
+}
+
+/// Whether a line only balances the lines by which a correction assigns `already_refunded` to charges.
+fn is_offset(body: &BillBody, line: &Line) -> bool {
+    body.refund.is_none() && line.item.is_none() && line.kind() == LineKind::Refund
 }
 
 /// Refunds of machine version 1 have only gross amounts, which the summary divides into net and tax.

@@ -8,14 +8,13 @@ use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
 use reckoner_shard::base::time::Period;
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_shard::billing::attribute::in_steps;
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::contract::currency::Exchange;
 
 use super::charges::{self, Charge, TaxKey, span};
 use super::tax_allocation::net_charges;
 use crate::error::Error;
 use crate::invoice::issued::Invoice;
-use crate::invoice::summary::{Sum, SumKind, summary};
+use crate::invoice::summary::{Sum, SumKind, summary, voided_bill};
 
 /// The amounts of an invoice or a credit note. A credit note states the credited amounts as positive numbers.
 ///
@@ -64,6 +63,8 @@ pub struct TaxSubtotal {
 
 impl ItemizedInvoice {
     pub fn of(invoice: &Invoice) -> Result<ItemizedInvoice, Error> {
+        // A void reverses both the signs and the document type, so it shows the amounts of the bill that it cancels.
+        let invoice = voided_bill(invoice).unwrap_or(invoice);
         let (body, sums) = (&invoice.body, summary(invoice)?);
         let unit = power_of_ten(SCALE - body.currency.minor_unit());
         let services = charges::by_service(invoice, &sums)?.into_iter();
@@ -75,7 +76,7 @@ impl ItemizedInvoice {
             charge.amount *= sign;
             charge.quantity = charge.quantity.map(|quantity| Quantity(sign * quantity.0));
         }
-        let settled = if body.machine == FIRST_MACHINE { 0 } else { -sign * body.already_refunded.0 };
+        let settled = -sign * round(charges::unassigned_refunds(invoice)?.0, unit);
         let net_sums = sums.iter().filter(|sum| !sum.is_tax() && sum.kind != SumKind::Rounding);
         let amounts = round_together(&charges, net_sums.map(|sum| sign * sum.amount.0).sum::<i128>() + settled, unit);
 
@@ -127,7 +128,7 @@ fn round_together(charges: &[Charge], net: i128, unit: i128) -> Vec<i128> {
     }
     let sums: Vec<i128> = groups.values().map(|(_, amounts)| amounts.iter().sum()).collect();
     let exact: i128 = sums.iter().sum();
-    let total = round(if (net - exact).abs() < unit && net % unit == 0 { net } else { exact }, unit);
+    let total = if (net - exact).abs() < unit && net % unit == 0 { net } else { round(exact, unit) };
 
     let mut rounded = vec![0; charges.len()];
     for ((indexes, amounts), sum) in groups.values().zip(in_steps(total, unit, &sums)) {

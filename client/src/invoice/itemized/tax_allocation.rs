@@ -18,9 +18,7 @@ pub fn net_charges(invoice: &Invoice, mut service: Service, unit: i128) -> Vec<C
     // Credit notes and included taxes round the net amount and each taxable amount separately.
     let tolerance = unit * (service.taxes.len() as i128 + 1);
     let omits_zero = invoice.body.machine == FIRST_MACHINE;
-    let fitting = candidates(&service, invoice.body.is_void())
-        .into_iter()
-        .find(|taxes| fits(&service, taxes, tolerance, omits_zero));
+    let fitting = candidates(&service).into_iter().find(|taxes| fits(&service, taxes, tolerance, omits_zero));
     if let Some(assignment) = fitting {
         return assign(service, assignment);
     }
@@ -42,9 +40,9 @@ pub fn net_charges(invoice: &Invoice, mut service: Service, unit: i128) -> Vec<C
 }
 
 /// The contract's rates; all of the service's rates on every charge; and earlier rates on proration credits.
-fn candidates(service: &Service, is_void: bool) -> [Assignment; 3] {
+fn candidates(service: &Service) -> [Assignment; 3] {
     let by_sign = |charge: &Charge| match charge.is_proration_credit {
-        true => service.taxes.iter().filter(|(_, tax)| (tax.base < 0) != is_void).map(|(key, _)| key.clone()).collect(),
+        true => service.taxes.iter().filter(|(_, tax)| tax.base < 0).map(|(key, _)| key.clone()).collect(),
         false => charge.taxes.clone(),
     };
     [

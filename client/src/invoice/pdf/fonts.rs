@@ -87,7 +87,14 @@ impl InstalledFonts {
         faces.sort_by_key(|face| {
             let name = &face.post_script_name;
             let is_special = face.style != Style::Normal || face.stretch != Stretch::Normal || face.monospaced;
-            (is_special, face.weight.0.abs_diff(400), !name.starts_with("NotoSans"), !name.contains("Sans"), name)
+            (
+                is_special,
+                face.weight.0.abs_diff(400),
+                !name.starts_with("NotoSans"),
+                !name.contains("Sans"),
+                face.index,
+                name,
+            )
         });
         let faces = faces.into_iter().map(|face| (face.id, OnceLock::new())).collect();
         InstalledFonts { database: Arc::new(database), faces, searches: Mutex::default() }

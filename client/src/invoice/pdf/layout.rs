@@ -86,10 +86,11 @@ type RowTexts = [Vec<(Style, String)>; 5];
 fn lines(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice, totals_height: f32) {
     let word = |english| invoice.word(english);
     let amount = format!("{}, {}", word("Amount"), invoice.body.currency);
-    let tax = if itemized.taxes.is_empty() { "" } else { word("Tax") };
-    let head =
-        [word("Description"), word("Quantity"), word("Rate"), tax, &amount].map(|text| vec![(LABEL, text.to_owned())]);
     let rows: Vec<RowTexts> = itemized.lines.iter().map(|line| row_texts(invoice, itemized, line)).collect();
+    let titles = [word("Description"), word("Quantity"), word("Rate"), word("Tax"), &amount];
+    let is_used = |index: usize| rows.iter().any(|row| !row[index].is_empty());
+    let head: RowTexts =
+        std::array::from_fn(|index| Vec::from_iter(is_used(index).then(|| (LABEL, titles[index].to_owned()))));
 
     let (mut columns, mut right) = ([Column::Left(LEFT, RIGHT); 5], RIGHT);
     for index in (1..columns.len()).rev() {

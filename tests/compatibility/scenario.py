@@ -196,6 +196,10 @@ class Scenario:
             "export focus --cycle 2025-02 --out focus",
             "subscriptions cancel --customer globex --plan",
             "cycles close --customer acme --cycle 2025-06",
+            "bills void --customer plain-1 --bill plain-1-0001 --reason address --confirm",
+            "bills create --customer plain-1 --reference order-1 --line Workshop 1 100",
+            "bills unpriced",
+            "numbers list",
             "payments reconcile",
         ]:
             self.step(line, (0, 2, 3))

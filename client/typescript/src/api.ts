@@ -227,7 +227,7 @@ export interface BillDetail {
 export interface Bill {
   /** The bill number. Each payer has a separate sequence. Empty for an estimate. */
   number: string;
-  /** The status of the bill: `estimate` or `issued`. */
+  /** The status of the bill: `estimate`, `issued` or `voided`. */
   status: string;
   /** The time at which the bill was issued. Absent for an estimate. */
   issued_at?: Instant;
@@ -239,9 +239,15 @@ export interface Bill {
   detail?: BillDetail;
   /**
    * The type of bill: `anniversary` (issued when the cycle closes), `interim` (before the close), `correction`
-   * (after the close), `purchase`, `shortfall` or `refund` (a credit note). Empty for an estimate.
+   * (after the close), `purchase`, `shortfall`, `one_off`, `refund` (a credit note), `void` (the credit note that
+   * cancels a bill) or `reissue`. Empty for an estimate.
    */
   kind: string;
+  /**
+   * The number from the issuer's series, such as `2026-0413`. Empty if the catalogue has no `issuer.numbering`,
+   * or if the amount due is zero. Calls that take a bill's `number` also accept this one.
+   */
+  invoice_number: string;
 }
 
 /** A list of bills, one for each payer and currency. */
@@ -263,8 +269,8 @@ export interface BillSummary {
   /** The billing cycle, such as `2024-09`. */
   cycle: string;
   /**
-   * The status of the bill: `issued`, or `lost` if no node has a copy of it. A `lost` row without a number
-   * represents all bills of its cycle.
+   * The status of the bill: `issued`, `voided`, or `lost` if no node has a copy of it. A `lost` row without a
+   * number represents all bills of its cycle.
    */
   status: string;
   /** Decimal amount due. Empty if the bill is lost. */
@@ -275,8 +281,16 @@ export interface BillSummary {
   body_hash: string;
   /** The time at which the bill was issued. Absent until the bill is issued. */
   issued_at?: Instant;
-  /** The type of bill: `anniversary`, `interim`, `correction`, `purchase`, `shortfall` or `refund` (a credit note). */
+  /**
+   * The type of bill: `anniversary`, `interim`, `correction`, `purchase`, `shortfall`, `one_off`, `refund` (a
+   * credit note), `void` (the credit note that cancels a bill) or `reissue`.
+   */
   kind: string;
+  /**
+   * The number from the issuer's series, such as `2026-0413`. Empty if the catalogue has no `issuer.numbering`,
+   * or if the amount due is zero. Calls that take a bill's `number` also accept this one.
+   */
+  invoice_number: string;
 }
 
 /** The bills that were issued, and the state of their billing cycle. */
@@ -290,6 +304,8 @@ export interface CloseReply {
   bills: Array<BillSummary>;
   /** The scheduled end of the grace period, if this call ended the grace period early. Otherwise absent. */
   grace_until?: Instant;
+  /** The number of usage series that the closed cycle has left without a charge. */
+  unpriced_series: number;
 }
 
 /** A rejection under a business rule, with a stable error code and a human-readable message. */
@@ -581,6 +597,97 @@ export interface OverviewReply {
   rows: Array<OverviewRow>;
   /** The token for requesting the next page. Empty on the last page. */
   next_page_token: string;
+}
+
+/** The documents of a void or a one-off invoice. */
+export interface IssuedReply {
+  /** `preview`, `issued`, or `closing` if the request's deadline passed first. In that case, repeat the request. */
+  state: string;
+  /**
+   * The documents. Those of a void are the credit note, the new bill, and any corrections of other payers or
+   * cycles.
+   */
+  bills: Array<Bill>;
+  /** Further effects of a previewed request, in sentences. */
+  notes: Array<string>;
+}
+
+/** One charge of a one-off invoice. */
+export interface OneOffLineInput {
+  /** The text on the invoice, in up to 200 bytes. */
+  description: string;
+  /** Decimal quantity above zero. Defaults to 1. */
+  quantity?: Quantity;
+  /** Decimal price of one unit, in the catalogue's currency. A negative price is a discount. */
+  unit_price: Quantity;
+  /** The service, which selects the revenue account and the contract's tax rate. Defaults to `Other`. */
+  service?: string;
+  /** Decimal tax rate from 0 to 100, which is added to the price. Defaults to the taxes of the customer's contract. */
+  tax_percent?: Quantity;
+}
+
+/** A customer's closed billing cycle with usage that was not charged. */
+export interface UnpricedCycle {
+  /** The ID of the customer. */
+  customer: string;
+  /** The billing cycle. */
+  cycle: string;
+  /** The number of usage series without a charge. */
+  series: number;
+}
+
+/** A page of billing cycles with unpriced usage. */
+export interface ListUnpricedReply {
+  /** The cycles on this page. */
+  cycles: Array<UnpricedCycle>;
+  /** The token for requesting the next page. Empty on the last page. */
+  next_page_token: string;
+}
+
+/** Consecutive invoice numbers without a bill. */
+export interface NumberGap {
+  /** The first number without a bill. */
+  first: string;
+  /** The last number without a bill. */
+  last: string;
+  /** How many numbers the gap has. */
+  count: Int64;
+}
+
+/** A series of invoice numbers. */
+export interface NumberSeries {
+  /** The pattern with its year filled in, such as `2026-{n:04}`. */
+  pattern: string;
+  /** The first number of the series. */
+  first: string;
+  /** The next number to be reserved. */
+  next: string;
+  /** The number of bills in the series. */
+  bills: Int64;
+  /** The numbers before `next` that have no bill. During a close, they include numbers that are about to be issued. */
+  gaps: Array<NumberGap>;
+}
+
+/** The series of invoice numbers. */
+export interface NumberSeriesReply {
+  /** Whether bills that need a number wait, because the cluster was restored or recovered. */
+  paused: boolean;
+  /** The series, in the order in which they started. A pattern with `{year}` has one series for each year. */
+  series: Array<NumberSeries>;
+}
+
+/** The bill that has an invoice number. */
+export interface FindNumberReply {
+  /** The invoice number. */
+  invoice_number: string;
+  /** The bill's ID, such as `acme-0001`. */
+  number: string;
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The ID of the payer. */
+  payer: string;
+  /** The billing cycle, such as `2026-10`. */
+  cycle: string;
 }
 
 /** A billing cycle's total for one service, including the service's discounts, credits and taxes. */
@@ -1523,8 +1630,8 @@ export interface Task {
   /**
    * The type of exception: `reconcile`, `provider`, `bank_file`, `unclear_payment`, `contested` (disputed bill),
    * `dispute` (card dispute), `step` (manual dunning level), `terms` (missing collection policy), `payback` (cash
-   * refund), `unplaced` (unmatched bank entry), `uncollected`, `statement`, `set_aside` (undelivered event) or
-   * `endpoint`.
+   * refund), `unplaced` (unmatched bank entry), `uncollected`, `statement`, `set_aside` (undelivered event),
+   * `endpoint`, `numbering` (paused invoice numbers) or `unpriced` (usage without a charge in a closed cycle).
    */
   kind: string;
   /** The ID of the customer, if the exception relates to one. */
@@ -2014,6 +2121,95 @@ export class Api {
     reference?: string;
   } = {}): Promise<CloseReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/bills/${number}/lines/${line}/refunds`, body: options });
+  }
+
+  /**
+   * Cancels a bill with a full credit note, and bills its charges again under corrected documents. Payments move
+   * to the new bill. Without `confirm`, the call only returns a preview. Repeating a request returns the same
+   * documents. Roles: billing.
+   */
+  async invoicesVoid(customer: string | number, number: string | number, options: {
+    /** The reason, which the credit note shows. */
+    reason: string;
+    /**
+     * The whole corrected contract. It can omit `kind`, `customer`, `effective` and `subscriptions`. It applies
+     * from the bill's cycle until the next contract version starts. Defaults to the version that applies to the
+     * cycle now.
+     */
+    contract?: unknown;
+    /**
+     * Whether to rate a closed cycle with the newest version of its catalogue, to correct list prices or the
+     * issuer.
+     */
+    latest_catalogue?: boolean;
+    /** Whether to issue the documents. Otherwise nothing changes. */
+    confirm?: boolean;
+  }): Promise<IssuedReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/bills/${number}/void`, body: options });
+  }
+
+  /**
+   * Issues a one-off invoice with free lines. The contract's taxes and billing currency apply, but its discounts,
+   * credits and commitments do not. Requests with the same `reference` are idempotent. Roles: billing.
+   */
+  async invoicesCreate(customer: string | number, options: {
+    /** The payer to bill. It can be omitted if the customer has only one. */
+    payer?: string;
+    /** A required idempotency key, such as an order number. */
+    reference?: string;
+    /** 1 to 100 charges. */
+    lines: Array<OneOffLineInput>;
+    /** Whether to return a preview instead of issuing the invoice. */
+    preview?: boolean;
+  }): Promise<IssuedReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/invoices`, body: options });
+  }
+
+  /**
+   * Lists the closed billing cycles that have usage without a charge. A page can be empty even if more pages
+   * follow. Roles: reader, billing, auditor.
+   */
+  async invoicesListUnpriced(options: {
+    /** Only list this billing cycle, such as `2024-09`. */
+    cycle?: string;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListUnpricedReply> {
+    return this.#call({ verb: "GET", path: path`/v1/unpriced`, query: options });
+  }
+
+  /**
+   * Removes a customer's unpriced usage in one billing cycle from the exception queue. The usage can still be
+   * billed. Roles: billing.
+   */
+  async invoicesDismissUnpriced(customer: string | number, cycle: string | number): Promise<UnpricedCycle> {
+    return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}/cycles/${cycle}/unpriced` });
+  }
+
+  /**
+   * Lists the series that have started, with the numbers that have no bill. Roles: reader, billing, operator,
+   * auditor.
+   */
+  async numbersListSeries(): Promise<NumberSeriesReply> {
+    return this.#call({ verb: "GET", path: path`/v1/number-series` });
+  }
+
+  /** Finds the bill with an invoice number, among all customers. Roles: reader, billing, auditor. */
+  async numbersFind(invoice_number: string | number): Promise<FindNumberReply> {
+    return this.#call({ verb: "GET", path: path`/v1/invoice-numbers/${invoice_number}` });
+  }
+
+  /**
+   * Resumes numbering after a restore or a recovery. Each series continues after its stated last number.
+   * Repeating the request changes nothing. Roles: billing, operator.
+   */
+  async numbersResume(options: {
+    /** The last number that was issued in each series, such as `2026-0420`. */
+    last?: Array<string>;
+    /** Confirms that the series without a number in `last` have issued no number since the backup. */
+    others_unchanged?: boolean;
+  } = {}): Promise<NumberSeriesReply> {
+    return this.#call({ verb: "POST", path: path`/v1/number-series/resume`, body: options });
   }
 
   /** Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing. */

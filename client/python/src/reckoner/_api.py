@@ -166,6 +166,7 @@ class Bill:
     body_hash: str
     detail: BillDetail | None = None
     kind: str
+    invoice_number: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -190,6 +191,7 @@ class BillSummary:
     body_hash: str
     issued_at: datetime | None = None
     kind: str
+    invoice_number: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -199,6 +201,7 @@ class CloseReply:
     state: str
     bills: list[BillSummary]
     grace_until: datetime | None = None
+    unpriced_series: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -413,6 +416,71 @@ class OverviewReply:
 
     rows: list[OverviewRow]
     next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class IssuedReply:
+    """The documents of a void or a one-off invoice."""
+
+    state: str
+    bills: list[Bill]
+    notes: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnpricedCycle:
+    """A customer's closed billing cycle with usage that was not charged."""
+
+    customer: str
+    cycle: str
+    series: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListUnpricedReply:
+    """A page of billing cycles with unpriced usage."""
+
+    cycles: list[UnpricedCycle]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class NumberGap:
+    """Consecutive invoice numbers without a bill."""
+
+    first: str
+    last: str
+    count: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class NumberSeries:
+    """A series of invoice numbers."""
+
+    pattern: str
+    first: str
+    next: str
+    bills: int
+    gaps: list[NumberGap]
+
+
+@dataclass(frozen=True, kw_only=True)
+class NumberSeriesReply:
+    """The series of invoice numbers."""
+
+    paused: bool
+    series: list[NumberSeries]
+
+
+@dataclass(frozen=True, kw_only=True)
+class FindNumberReply:
+    """The bill that has an invoice number."""
+
+    invoice_number: str
+    number: str
+    customer: str
+    payer: str
+    cycle: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1295,6 +1363,41 @@ class Api:
         other tiers and the discounts of the same usage or fee. If nothing of it remains to credit, the response
         contains no bill. Requests with the same `reference` are idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/lines/{line}/refunds", {"customer": customer, "number": number, "line": line}, {}, {"amount": amount, "reason": reason, "reference": reference}))
+
+    def invoices_void(self, customer: str | int, number: str | int, *, reason: str | None = None, contract: Any | None = None, latest_catalogue: bool | None = None, confirm: bool | None = None) -> IssuedReply:
+        """Cancels a bill with a full credit note, and bills its charges again under corrected documents. Payments move
+        to the new bill. Without `confirm`, the call only returns a preview. Repeating a request returns the same
+        documents. Roles: billing."""
+        return decode(IssuedReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/void", {"customer": customer, "number": number}, {}, {"reason": reason, "contract": contract, "latest_catalogue": latest_catalogue, "confirm": confirm}))
+
+    def invoices_create(self, customer: str | int, *, payer: str | None = None, reference: str | None = None, lines: list[dict] | None = None, preview: bool | None = None) -> IssuedReply:
+        """Issues a one-off invoice with free lines. The contract's taxes and billing currency apply, but its discounts,
+        credits and commitments do not. Requests with the same `reference` are idempotent. Roles: billing."""
+        return decode(IssuedReply, self._call("POST", "/v1/customers/{customer}/invoices", {"customer": customer}, {}, {"payer": payer, "reference": reference, "lines": lines, "preview": preview}))
+
+    def invoices_list_unpriced(self, *, cycle: str | None = None, page_token: str | None = None) -> ListUnpricedReply:
+        """Lists the closed billing cycles that have usage without a charge. A page can be empty even if more pages
+        follow. Roles: reader, billing, auditor."""
+        return decode(ListUnpricedReply, self._call("GET", "/v1/unpriced", {}, {"cycle": cycle, "page_token": page_token}))
+
+    def invoices_dismiss_unpriced(self, customer: str | int, cycle: str | int) -> UnpricedCycle:
+        """Removes a customer's unpriced usage in one billing cycle from the exception queue. The usage can still be
+        billed. Roles: billing."""
+        return decode(UnpricedCycle, self._call("DELETE", "/v1/customers/{customer}/cycles/{cycle}/unpriced", {"customer": customer, "cycle": cycle}, {}))
+
+    def numbers_list_series(self) -> NumberSeriesReply:
+        """Lists the series that have started, with the numbers that have no bill. Roles: reader, billing, operator,
+        auditor."""
+        return decode(NumberSeriesReply, self._call("GET", "/v1/number-series", {}, {}))
+
+    def numbers_find(self, invoice_number: str | int) -> FindNumberReply:
+        """Finds the bill with an invoice number, among all customers. Roles: reader, billing, auditor."""
+        return decode(FindNumberReply, self._call("GET", "/v1/invoice-numbers/{invoice_number}", {"invoice_number": invoice_number}, {}))
+
+    def numbers_resume(self, *, last: list[str] | None = None, others_unchanged: bool | None = None) -> NumberSeriesReply:
+        """Resumes numbering after a restore or a recovery. Each series continues after its stated last number.
+        Repeating the request changes nothing. Roles: billing, operator."""
+        return decode(NumberSeriesReply, self._call("POST", "/v1/number-series/resume", {}, {}, {"last": last, "others_unchanged": others_unchanged}))
 
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing."""

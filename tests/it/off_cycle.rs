@@ -346,6 +346,19 @@ async fn a_void_and_a_one_off_invoice_are_issued_once_through_restarts() -> anyh
     let net = price(0, 100);
     let amounts: Vec<Money> = bills(&client).await?.iter().map(|bill| bill.2).collect();
     assert_eq!(amounts, [net, -net, Money(net.0 / 5 * 6)]);
+
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("bills.json").display().to_string();
+    let refund = format!("bills refund --customer {ROOT} --bill {ROOT}-0004 --amount 12 --reason late");
+    assert_eq!(reckoner(&cluster, &refund).await, Exit::Ok);
+    for (cycle, count) in [(CYCLE, 3), ("2024-10", 2)] {
+        assert_eq!(
+            reckoner(&cluster, &format!("bills export --customer {ROOT} --cycle {cycle} --out {file}")).await,
+            Exit::Ok
+        );
+        let verdicts = Bundle::read(file.as_ref())?.verify()?;
+        assert_eq!(verdicts.iter().map(|own| own.equal).collect::<Vec<_>>(), vec![true; count]);
+    }
     cluster.stop().await;
     Ok(())
 }

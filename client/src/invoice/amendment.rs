@@ -37,7 +37,7 @@ impl<'i> AmendmentSearch<'i> {
     pub fn needs(&self, cycle: CycleId) -> bool {
         let first = |line: &&Line| Some(self.invoice.calendar.cycle_of(returned_period(line)?.from));
         let may_charge = |first| (first..=self.invoice.body.cycle).contains(&cycle);
-        self.corrects(cycle) || self.reissues(cycle) || self.returned.iter().filter_map(first).any(may_charge)
+        self.corrects(cycle) || self.may_replace(cycle) || self.returned.iter().filter_map(first).any(may_charge)
     }
 
     /// Takes in the bills of one cycle, of any payers and in any order.
@@ -47,8 +47,12 @@ impl<'i> AmendmentSearch<'i> {
         let mut earlier: Vec<&Invoice> = bills.iter().filter(is_earlier).collect();
         earlier.sort_by(|one, other| order(&other.number).cmp(&order(&one.number)));
 
-        // A reissued bill directly follows the credit note of the bill that it replaces.
-        let replaced = earlier.first().filter(|own| self.reissues(own.body.cycle)).and_then(|own| own.refunded());
+        self.invoice_numbers.extend(earlier.iter().flat_map(|own| own.invoice_numbers.clone()));
+
+        // A reissued bill is issued together with the credit notes of the bills that it replaces.
+        let notes =
+            earlier.iter().filter(|own| self.may_replace(own.body.cycle) && own.issued_at == self.invoice.issued_at);
+        let replaced: Vec<String> = notes.filter_map(|own| own.refunded()).collect();
         self.found.extend(replaced);
         let voided: Vec<String> =
             earlier.iter().filter(|own| own.body.is_void()).filter_map(|own| own.refunded()).collect();
@@ -59,8 +63,6 @@ impl<'i> AmendmentSearch<'i> {
 
         // Days belong to the latest bill that charged them, and usage to every bill that has its series.
         for bill in earlier {
-            self.invoice_numbers
-                .extend(bill.invoice_numbers.get(&bill.number).map(|own| (bill.number.clone(), own.clone())));
             let (open, is_corrected) = (self.returned.len(), self.corrects(bill.body.cycle));
             self.returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
             let has_usage = is_corrected && bill.body.items.iter().any(|item| used.contains(&item.series));
@@ -85,8 +87,8 @@ impl<'i> AmendmentSearch<'i> {
         (AmendedBills { all, original }, self.invoice_numbers)
     }
 
-    fn reissues(&self, cycle: CycleId) -> bool {
-        self.invoice.kind == "reissue" && cycle == self.invoice.body.cycle
+    fn may_replace(&self, cycle: CycleId) -> bool {
+        matches!(&*self.invoice.kind, "reissue" | "purchase" | "interim") && cycle == self.invoice.body.cycle
     }
 
     fn corrects(&self, cycle: CycleId) -> bool {

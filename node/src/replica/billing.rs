@@ -43,8 +43,8 @@ pub struct Source {
     pub earlier: Vec<BillBody>,
     /// Set for a bill run.
     pub cause: Option<Cause>,
-    /// The bill that the run voids.
-    pub voided: Option<BillBody>,
+    /// The bills that the run voids.
+    pub voided: Vec<BillBody>,
 }
 
 /// Why there is no source.
@@ -79,7 +79,7 @@ impl Source {
     /// # Errors
     /// They cannot be computed.
     pub fn documents(&self) -> Result<RunDocuments, String> {
-        self.fold.documents(self.cause.as_ref(), &self.earlier, self.voided.as_ref())
+        self.fold.documents(self.cause.as_ref(), &self.earlier, &self.voided)
     }
 
     /// The bills that would come next: of the close, and where the contract has it so, of what a year is short of.
@@ -227,8 +227,9 @@ pub fn gather(
     };
     let fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
     let earlier = fold.earlier.iter().map(|bill| body(resources, view, root, cycle, bill.body_hash));
-    let voided = cause.as_ref().and_then(|_| view.cycles(root).ok()?.bill_being_voided());
-    let voided = voided.map(|hash| body(resources, view, root, cycle, hash)).transpose()?;
+    let voided = cause.as_ref().and_then(|_| view.cycles(root).ok()).map(|own| own.bills_being_voided());
+    let voided =
+        voided.into_iter().flatten().map(|hash| body(resources, view, root, cycle, hash)).collect::<Result<_, _>>()?;
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold, cause, voided })
 }
 

@@ -280,7 +280,7 @@ pub struct FileProgress {
 pub struct BilledRoot {
     pub root: AccountId,
     pub cycle: CycleId,
-    /// One a (payer, currency), sorted by both. The credit note of a void comes before them.
+    /// One a (payer, currency), sorted by both. The credit notes of a void come before them.
     pub bills: Vec<BillHash>,
     /// What each of them asks for, in the same order.
     pub payables: Vec<Money>,

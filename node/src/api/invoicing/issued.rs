@@ -71,7 +71,8 @@ pub async fn of_cycle(
 pub fn cycles_of(view: &View, root: &AccountId) -> Result<Vec<CycleId>, Refusal> {
     let cycles = view.cycles(root)?;
     // What is bought in the running cycle may be billed before the one before is closed.
-    Ok((cycles.first.ordinal()..=cycles.open.ordinal() + 1).rev().filter_map(CycleId::from_ordinal).collect())
+    let last = cycles.off_cycle.iter().map(|own| own.run.cycle.ordinal()).fold(cycles.open.ordinal() + 1, u32::max);
+    Ok((cycles.first.ordinal()..=last).rev().filter_map(CycleId::from_ordinal).collect())
 }
 
 /// The id of the customer's bill with this invoice number. Any other name is returned as it is.

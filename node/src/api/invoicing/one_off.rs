@@ -31,9 +31,8 @@ pub async fn create(
     let lines = request.lines.into_iter().zip(1..).map(line_in).collect::<Result<_, _>>()?;
     let cause = Cause::OneOff(OneOff::new(payer, request.reference, lines));
 
-    // Only the two oldest open cycles can have bills.
     let cycles = read.view.cycles(root)?;
-    let cycle = cycles.calendar.cycle_at(caller::now(context)).clamp(cycles.open, cycles.open.next());
+    let cycle = cycles.calendar.cycle_at(caller::now(context)).max(cycles.open);
     let mut run = RequestedRun { context, root, cycle, cause, form, deadline };
     match run.preview().await? {
         Some(preview) if request.preview => Ok(run.show(&preview, Vec::new())),

@@ -93,12 +93,15 @@ fn notes(Preview { view, bodies }: &Preview) -> Result<Vec<String>, Refusal> {
     } else if run.inputs.catalogue_hash == voided.catalogue.hash {
         notes.push("the new bill has the same contract and catalogue as the voided one".to_owned());
     }
+    if bodies.get(1).is_some_and(|body| body.is_void()) {
+        notes.push(format!("all of the payer's bills for {cycle} are voided, so that one new bill has the right tax"));
+    }
     if bodies.iter().any(|body| !body.is_void() && body.payer == voided.payer && body.difference.is_some()) {
         notes.push(format!(
             "the payer's other bills for {cycle} stay valid, and the new bill charges the difference to them"
         ));
     }
-    for later in cycles.dependents(cycle, &postings(bodies)) {
+    for later in cycles.dependents_of(run, &postings(bodies)) {
         notes.push(format!("cycle {later} depends on this bill, and gets a correction if its amounts change"));
     }
     Ok(notes)

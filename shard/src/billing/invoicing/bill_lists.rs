@@ -18,12 +18,12 @@ impl IssuedBill {
         (&self.payer, self.number)
     }
 
-    /// Its kind, given the run that issued it. A void issues a credit note, a new bill, and corrections for any other
+    /// Its kind, given the run that issued it. A void issues credit notes, a new bill, and corrections for any other
     /// payers whom the corrected documents affect.
     pub fn kind(&self, run: Option<&BillingRun>) -> Kind {
         match run.map(|run| &run.cause) {
             Some(Cause::Void(void)) if self.payer != void.payer => Kind::Correction,
-            Some(Cause::Void(void)) if self.number == void.credit_note => Kind::Void,
+            Some(Cause::Void(void)) if void.cancelled_by(self.number).is_some() => Kind::Void,
             _ => run.map_or(Kind::Anniversary, BillingRun::kind),
         }
     }
@@ -58,27 +58,27 @@ impl Cycles {
         self.bills_of(cycle).find(|(_, bill)| bill.key() == key)
     }
 
-    /// The body hash of the bill that the run in progress voids.
-    pub fn bill_being_voided(&self) -> Option<Hash> {
-        let BillingRun { cycle, cause: Cause::Void(void), .. } = self.run.as_ref()? else { return None };
-        Some(self.bill(*cycle, (&void.payer, void.number))?.1.body_hash)
+    /// The body hashes of the bills that the run in progress voids, oldest first.
+    pub fn bills_being_voided(&self) -> Vec<Hash> {
+        let Some(BillingRun { cycle, cause: Cause::Void(void), .. }) = &self.run else { return Vec::new() };
+        self.bills_of(*cycle).filter(|(_, bill)| void.cancels(bill.key())).map(|(_, bill)| bill.body_hash).collect()
     }
 
     /// The keys of a cycle's bills that were voided.
     pub fn voided_bills(&self, cycle: CycleId) -> BTreeSet<(&AccountId, u64)> {
         let voids = self.off_cycle_of(cycle).filter_map(|own| match &own.run.cause {
-            Cause::Void(void) => Some((&void.payer, void.number)),
+            Cause::Void(void) => Some(void.cancelled.iter().map(|number| (&void.payer, *number))),
             _ => None,
         });
-        voids.collect()
+        voids.flatten().collect()
     }
 
     /// The bills that add up to a cycle's rated charges, oldest first, and then their refunds.
     pub fn rated_documents(&self, cycle: CycleId) -> impl Iterator<Item = ListedBill<'_>> {
-        let mut excluded = BTreeSet::new();
+        let mut excluded = self.voided_bills(cycle);
         for own in self.off_cycle_of(cycle) {
             match &own.run.cause {
-                Cause::Void(void) => excluded.extend([(&void.payer, void.number), (&void.payer, void.credit_note)]),
+                Cause::Void(void) => excluded.extend(own.bills.iter().take(void.cancelled.len()).map(IssuedBill::key)),
                 Cause::Refund(refund) if !excluded.contains(&(&refund.payer, refund.number)) => {}
                 Cause::Refund(_) | Cause::OneOff(_) => excluded.extend(own.bills.iter().map(IssuedBill::key)),
                 _ => {}

@@ -64,8 +64,8 @@ impl Cycles {
 
         // What was bought in the running cycle does not wait until the one before is closed.
         let last = match run.cause {
-            Cause::Purchases | Cause::Void(_) | Cause::OneOff(_) => self.open.next(),
-            Cause::Refund(_) if run.inputs.machine > FIRST_MACHINE => self.open.next(),
+            Cause::Purchases => self.open.next(),
+            Cause::Refund(_) | Cause::Void(_) | Cause::OneOff(_) if run.inputs.machine > FIRST_MACHINE => CycleId::LAST,
             _ => self.open,
         };
         if cycle < self.first || cycle > last {
@@ -228,8 +228,8 @@ impl Cycles {
             );
             return Err(Refusal::new(Reason::CycleClosed, detail));
         };
-        // The credit note of a void comes first, and its payer may have a second bill.
-        let credit_notes = usize::from(matches!(run.cause, Cause::Void(_)));
+        // The credit notes of a void come first, and their payer may have a further bill.
+        let credit_notes = if let Cause::Void(void) = &run.cause { void.cancelled.len() } else { 0 };
         check_bills(result.cycle, result.bills.get(credit_notes..).unwrap_or_default())?;
 
         // Later corrections are differences to these bills, so they must be rated with the same documents.
@@ -244,7 +244,7 @@ impl Cycles {
         }
         let bills = self.numbered(result.cycle, result.bills, stamp);
         self.post(result.postings);
-        for cycle in self.dependents(result.cycle, result.postings) {
+        for cycle in self.dependents_of(&run, result.postings) {
             self.note_late(cycle);
             self.late.entry(cycle).or_default().due = true;
         }
@@ -255,6 +255,17 @@ impl Cycles {
             self.off_cycle.push(OffCycleBills { run, bills, postings, archive });
         }
         Ok(true)
+    }
+
+    /// The closed cycles that a run's `postings` affect. A void can also change the tax or the exchange rate of a
+    /// charge whose amount stays, so it affects every cycle that built on any charge of its own.
+    pub fn dependents_of(&self, run: &BillingRun, postings: &[Posting]) -> Vec<CycleId> {
+        let mut changed = postings.to_vec();
+        if matches!(run.cause, Cause::Void(_)) && !postings.is_empty() {
+            let of_close = self.find(run.cycle).into_iter().flat_map(|cut| &cut.postings);
+            changed.extend(of_close.chain(self.off_cycle_of(run.cycle).flat_map(|own| &own.postings)).cloned());
+        }
+        self.dependents(run.cycle, &changed)
     }
 
     /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction

@@ -114,7 +114,7 @@ impl Cycles {
         let bills: usize = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(of_bill).sum();
         let of_run = |own: &OffCycleBills| match &own.run.cause {
             Cause::Refund(refund) => 2 * RUN_BYTES + refund.reason.len() + refund.reference.len(),
-            Cause::Void(void) => 2 * RUN_BYTES + void.reason.len(),
+            Cause::Void(void) => 2 * RUN_BYTES + void.reason.len() + 10 * void.cancelled.len(),
             Cause::OneOff(one_off) => 2 * RUN_BYTES + one_off.reference.len(),
             _ => RUN_BYTES,
         };

@@ -120,7 +120,9 @@ pub struct Void {
     pub contract: Option<Vec<u8>>,
     /// Rates a closed cycle with the newest catalogue version instead of its own.
     pub latest_catalogue: bool,
-    /// The position of the credit note. Set when the run starts.
+    /// The positions of all bills that are cancelled, ascending. Set when the run starts.
+    pub cancelled: Vec<u64>,
+    /// The position of the first credit note. There is one for each cancelled bill. Set when the run starts.
     pub credit_note: u64,
     /// The kind of the new bill. Set when the run starts; a one-off invoice has no replacement.
     pub replacement: Option<Kind>,
@@ -129,7 +131,26 @@ pub struct Void {
 impl Void {
     /// A request that changes no document.
     pub fn new(payer: AccountId, number: u64, reason: String) -> Void {
-        Void { payer, number, reason, contract: None, latest_catalogue: false, credit_note: 0, replacement: None }
+        Void {
+            payer,
+            number,
+            reason,
+            contract: None,
+            latest_catalogue: false,
+            cancelled: Vec::new(),
+            credit_note: 0,
+            replacement: None,
+        }
+    }
+
+    /// Whether the run cancels a bill, given by its payer and position.
+    pub fn cancels(&self, (payer, number): (&AccountId, u64)) -> bool {
+        *payer == self.payer && self.cancelled.binary_search(&number).is_ok()
+    }
+
+    /// The bill that the payer's document at a position cancels, if that is one of the run's credit notes.
+    pub fn cancelled_by(&self, number: u64) -> Option<u64> {
+        self.cancelled.get(usize::try_from(number.checked_sub(self.credit_note)?).ok()?).copied()
     }
 }
 

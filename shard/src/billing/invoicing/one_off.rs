@@ -10,10 +10,12 @@ use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::packed::Pack as _;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
 use crate::billing::body::bill::{BillBody, ContractVersion, Line, LineKind, ONE_OFF_PREFIX, Source};
 use crate::billing::fold::fold;
 use crate::billing::input::FoldInput;
 use crate::contract::document::ContractDocument;
+use crate::contract::tax::TaxRate;
 use crate::contract::terms::{Contract, Mechanism};
 use crate::pricing::order::{DEFAULT_ORDER, Stage};
 use crate::pricing::rounding::RoundingRule;
@@ -108,9 +110,12 @@ impl OneOff {
                 "mechanism": "custom_line", "id": format!("{ONE_OFF_PREFIX}{number}"), "text": line.description,
                 "amount": amount, "account": self.payer, "service": line.service,
             }));
-            rates.extend(line.tax.map(|tax| (&line.service, percent(tax))));
+            rates.extend(line.tax.map(|tax| (&line.service, tax)));
         }
-        let rate = |(service, percent)| json!({ "name": format!("Tax {percent}%"), "percent": percent, "scope": { "service": service } });
+        let rate = |(service, share): (&String, Rate)| {
+            let name = tax_name(share, real, input.cycle);
+            json!({ "name": name, "percent": percent(share), "scope": { "service": service } })
+        };
         let rates: Vec<Value> = rates.into_iter().map(rate).collect();
         clauses.extend(
             (!rates.is_empty())
@@ -157,6 +162,15 @@ impl OneOffLine {
             return None;
         })
     }
+}
+
+/// A line's own rate takes its name from the contract, so that both use the same tax account: the name of the same
+/// rate, or else one that does not spell out another percentage.
+fn tax_name(share: Rate, contract: Option<&Contract>, cycle: CycleId) -> &str {
+    let clauses = contract.iter().flat_map(|own| &own.clauses).filter(|own| own.is_in_force(cycle));
+    let mut rates = clauses.flat_map(|own| if let Mechanism::Tax(tax) = &own.mechanism { &tax.rates[..] } else { &[] });
+    let is_general = |rate: &&TaxRate| !rate.share.is_zero() && !rate.text.contains(|own: char| own.is_ascii_digit());
+    rates.clone().find(|rate| rate.share == share).or_else(|| rates.find(is_general)).map_or("Tax", |rate| &rate.text)
 }
 
 fn percent(share: Rate) -> String {

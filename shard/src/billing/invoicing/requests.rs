@@ -1,6 +1,6 @@
 //! Checks requests for credit notes, voids and one-off invoices, and recognises those that are repeated.
 
-use super::cycle::{BillingRun, Cycles, IssuedBill};
+use super::cycle::{BillingRun, Cycles, Inputs, IssuedBill};
 use super::kind::{Cause, Kind, OneOff, REFUND_TEXT_MAX, Refund, Void};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, SCALE};
@@ -47,7 +47,7 @@ impl Cycles {
 
     fn voided(&self, void: &Void) -> Result<Option<BillingRun>, Refusal> {
         let found = self.runs().find_map(|run| match &run.cause {
-            Cause::Void(own) if (&own.payer, own.number) == (&void.payer, void.number) => Some((run, own)),
+            Cause::Void(own) if own.cancels((&void.payer, void.number)) => Some((run, own)),
             _ => None,
         });
         let Some((run, known)) = found else { return Ok(None) };
@@ -58,9 +58,8 @@ impl Cycles {
             return Ok(Some(run.clone()));
         }
         let detail = format!(
-            "{} was already voided by {}; to change it again, void the bill that replaced it",
-            bill_number(&void.payer, void.number),
-            bill_number(&void.payer, known.credit_note)
+            "{} was already voided; to change it again, void the bill that replaced it",
+            bill_number(&void.payer, void.number)
         );
         Err(Refusal::new(Reason::VersionConflict, detail))
     }
@@ -72,9 +71,14 @@ impl Cycles {
             }
             _ => None,
         });
-        if found.is_some_and(|(_, known)| known.digest != one_off.digest) {
+        let is_voided = |run: &BillingRun| {
+            let mut bills = self.off_cycle.iter().filter(|own| own.run == *run).flat_map(|own| &own.bills);
+            bills.any(|bill| self.voided_bills(run.cycle).contains(&bill.key()))
+        };
+        if found.is_some_and(|(run, known)| known.digest != one_off.digest || is_voided(run)) {
             let detail = format!(
-                "payer '{}' already has a one-off invoice with reference '{}' and other lines; use a different reference",
+                "payer '{}' already has a one-off invoice with reference '{}' that has other lines or was voided; use \
+                 a different reference",
                 one_off.payer, one_off.reference
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -94,8 +98,14 @@ impl Cycles {
         check_text("reference", &refund.reference)
     }
 
-    /// Checks a request for a void, and fills in what its run will issue.
-    pub(crate) fn complete_void(&self, cycle: CycleId, void: &Void) -> Result<Void, Refusal> {
+    /// Checks a request for a void, and fills in what its run will issue. `has_other_tax` says whether the taxes or the
+    /// currency of earlier inputs differ from the corrected ones.
+    pub(crate) fn complete_void(
+        &self,
+        cycle: CycleId,
+        void: &Void,
+        has_other_tax: &mut dyn FnMut(&Inputs) -> bool,
+    ) -> Result<Void, Refusal> {
         let (run, bill) = self.creditable(cycle, (&void.payer, void.number))?;
         check_text("reason", &void.reason)?;
         let related = self.related_documents(cycle, (run, bill));
@@ -109,9 +119,22 @@ impl Cycles {
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
 
+        // A new bill that charged the difference to bills with other taxes would not be a valid tax invoice.
+        let mut cancelled = [vec![(run, bill)], related].concat();
+        let is_outdated = |(run, own): &(Option<&BillingRun>, &IssuedBill)| match run {
+            Some(run) if matches!(&run.cause, Cause::Void(other) if other.payer != own.payer) => true,
+            Some(run) => has_other_tax(&run.inputs),
+            None => self.find(cycle).is_some_and(|cut| has_other_tax(&cut.inputs)),
+        };
+        if !cancelled.iter().any(is_outdated) {
+            cancelled.truncate(1);
+        }
+        cancelled.sort_by_key(|(_, own)| own.number);
+
         let replacement = match bill.kind(run) {
             Kind::OneOff => None,
             _ if cycle < self.open => Some(Kind::Reissue),
+            _ if cancelled.iter().any(|(run, own)| own.kind(*run) == Kind::Interim) => Some(Kind::Interim),
             kind => Some(kind),
         };
         if replacement.is_none() && void.contract.is_some() {
@@ -120,7 +143,12 @@ impl Cycles {
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
         let credit_note = self.chains.get(&void.payer).map_or(0, |chain| chain.count) + 1;
-        Ok(Void { credit_note, replacement, ..void.clone() })
+        Ok(Void {
+            cancelled: cancelled.iter().map(|(_, own)| own.number).collect(),
+            credit_note,
+            replacement,
+            ..void.clone()
+        })
     }
 
     /// A bill that a credit note can refer to.

@@ -23,7 +23,7 @@ fn void(own: &mut TestPayer, old: &str, new: &str) {
                 due: Some(day),
             });
         }
-        session.book_void(note.clone(), Some(new.clone()));
+        session.book_void(vec![note.clone()], Some(new.clone()));
         Ok(())
     };
     own.change(book).unwrap();

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use super::amendment::check_plans;
 use super::root_row::AutomaticBills;
 use super::versions::{check_balances, check_successor};
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::CycleId;
 use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::contract::document::ContractDocument;
+use crate::contract::balance::BalanceKind;
+use crate::contract::document::{ClauseDocument, ContractDocument};
 use crate::contract::terms::Contract;
 use crate::machine::state::{CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, RootRow};
 use crate::pricing::catalogue::Catalogue;
@@ -60,6 +62,7 @@ impl RootRow {
             check_plans(self, &contract, cycle, catalogue_of)?;
         }
         check_successor(self, &contract, catalogue.as_deref())?;
+        self.check_prepayments(cycle, &contract)?;
         check_balances(self, self.hierarchy.payers(), Some(&contract))?;
 
         let version = ContractVersion {
@@ -73,5 +76,38 @@ impl RootRow {
         };
         Arc::make_mut(&mut self.contracts).insert(position, version);
         Ok(())
+    }
+
+    /// Other cycles keep their draws, so a prepayment that shrank below those would pay for usage without money.
+    fn check_prepayments(&self, cycle: CycleId, corrected: &Contract) -> Result<(), Refusal> {
+        let Some(replaced) = self.contract_at(cycle).map(ContractVersion::compile).transpose()? else { return Ok(()) };
+        let before = self.cycles.balances_before(cycle);
+        for (key, later) in self.cycles.drawn_later(cycle) {
+            if key.kind != BalanceKind::Prepayment || later <= Money::ZERO {
+                continue;
+            }
+            let amount = |own: &Contract| own.clauses.iter().find_map(|own| own.amount_of(&key)).unwrap_or_default();
+            let least = Money(later.0.saturating_add(before.get(&key).map_or(0, |own| own.0))).min(amount(&replaced));
+            if amount(corrected) < least {
+                let detail = format!(
+                    "the bills of other cycles have already drawn {least} from prepayment {}; keep the clause, with an \
+                     `amount` of at least {least}",
+                    key.of
+                );
+                return Err(Refusal::new(Reason::InvalidDocument, detail));
+            }
+        }
+        Ok(())
+    }
+
+    /// The tax and currency clauses of a contract version.
+    pub(in crate::machine) fn tax_terms(&self, version: Option<u32>) -> Vec<ClauseDocument> {
+        let found = self.contracts.iter().find(|own| Some(own.version) == version);
+        let clauses = found.and_then(|own| ContractDocument::from_json(&own.document).ok()).map(|own| own.clauses);
+        clauses
+            .into_iter()
+            .flatten()
+            .filter(|own| matches!(own, ClauseDocument::Tax(_) | ClauseDocument::Currency(_)))
+            .collect()
     }
 }

@@ -269,8 +269,8 @@ impl Replay {
         let source = view.fold_source_for(root, cycle, &self.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let (cause, cycles) = (run.map(|run| run.cause), view.cycles(root).unwrap());
-        let voided = cycles.bill_being_voided().map(|hash| &self.bodies[&hash]);
-        let bodies = source.documents(cause.as_ref(), &earlier, voided).unwrap().bodies;
+        let voided: Vec<BillBody> = cycles.bills_being_voided().iter().map(|hash| self.bodies[hash].clone()).collect();
+        let bodies = source.documents(cause.as_ref(), &earlier, &voided).unwrap().bodies;
         if cause.is_some_and(|cause| !cause.rates_cycle()) {
             return self.compare(agreed, bodies);
         }

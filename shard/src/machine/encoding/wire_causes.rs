@@ -13,6 +13,8 @@ pub struct Void {
     /// The name of a kind of bill, or empty.
     #[prost(string, tag = "4")]
     pub replacement: String,
+    #[prost(uint64, repeated, tag = "5")]
+    pub cancelled: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

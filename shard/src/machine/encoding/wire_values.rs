@@ -138,9 +138,11 @@ pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
             ..kind(7)
         },
         Cause::Void(void) => {
-            let Void { payer, number, reason, contract, latest_catalogue, credit_note, replacement } = void.clone();
+            let Void { payer, number, reason, contract, latest_catalogue, cancelled, credit_note, replacement } =
+                void.clone();
             let replacement = replacement.map_or("", Kind::name).to_owned();
-            let void = Some(Box::new(wire_causes::Void { contract, latest_catalogue, credit_note, replacement }));
+            let void =
+                Some(Box::new(wire_causes::Void { contract, latest_catalogue, credit_note, replacement, cancelled }));
             wire::Cause { payer: payer.to_string(), number, reason, void, ..kind(8) }
         }
         Cause::OneOff(own) => {
@@ -194,6 +196,7 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
             Cause::Void(Void {
                 contract: own.contract.clone(),
                 latest_catalogue: own.latest_catalogue,
+                cancelled: own.cancelled.clone(),
                 credit_note: own.credit_note,
                 replacement: Kind::named(&own.replacement),
                 ..Void::new(account(&cause.payer)?, cause.number, cause.reason.clone())

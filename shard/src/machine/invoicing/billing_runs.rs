@@ -149,6 +149,7 @@ impl View {
             _ => None,
         };
         let series = match &run {
+            Some(run) if !reads_counters(&run.cause) => Vec::new(),
             Some(run) if run.index == PREVIEW => known(slot, row, cycle, run.interim),
             Some(run) => slot.frozen.get(&number).ok_or_else(|| no_run(root, cycle))?.series(number, run),
             None => slot.late(row, cycle),
@@ -168,8 +169,7 @@ impl View {
                 source.least = Some(least);
             }
             if let Cause::Void(void) = &run.cause {
-                let others =
-                    row.cycles.rated_documents(cycle).filter(|(_, bill)| bill.key() != (&void.payer, void.number));
+                let others = row.cycles.rated_documents(cycle).filter(|(_, bill)| !void.cancels(bill.key()));
                 source.earlier = others.map(|(_, bill)| bill.content()).collect();
             }
             source.run = Some((run.index, packed));

@@ -122,12 +122,12 @@ impl FoldSource {
         self.rate(earlier).map(|own| own.bodies)
     }
 
-    /// The documents of a close, or of a run with any `cause` but a refund. A void needs the `voided` bill.
+    /// The documents of a close, or of a run with any `cause` but a refund. A void needs the `voided` bills.
     pub fn documents(
         &self,
         cause: Option<&Cause>,
         earlier: &[BillBody],
-        voided: Option<&BillBody>,
+        voided: &[BillBody],
     ) -> Result<RunDocuments, String> {
         let mut documents = RunDocuments::default();
         if cause.is_none_or(Cause::rates_cycle) {
@@ -138,8 +138,9 @@ impl FoldSource {
             Some(Cause::Void(void)) => {
                 // In an open cycle, the other payers wait for their next bill.
                 documents.bodies.retain(|body| body.payer == void.payer || !self.kind.is_early());
-                let voided = voided.ok_or("the voided bill is missing")?;
-                documents.bodies.insert(0, credit_note(voided, void.number, &void.reason));
+                let notes =
+                    voided.iter().zip(&void.cancelled).map(|(bill, number)| credit_note(bill, *number, &void.reason));
+                documents.bodies.splice(..0, notes);
             }
             _ => {}
         }
@@ -169,7 +170,7 @@ impl FoldSource {
 /// The result of a close or a bill run.
 #[derive(Clone, Debug, Default)]
 pub struct RunDocuments {
-    /// Sorted by payer, except that the credit note of a void comes first.
+    /// Sorted by payer, except that the credit notes of a void come first.
     pub bodies: Vec<BillBody>,
     /// The number of series that the whole cycle leaves without a charge, if it is closed and was rated.
     pub unpriced: Option<u32>,

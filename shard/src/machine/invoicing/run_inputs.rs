@@ -81,7 +81,6 @@ impl RunContext<'_> {
 
     /// The run of a void. Its corrected contract becomes a version in `row`.
     fn void(&self, row: &mut RootRow, cycle: CycleId, void: &Void) -> Result<BillingRun, Refusal> {
-        let mut void = row.cycles.complete_void(cycle, void)?;
         if void.latest_catalogue && cycle >= row.cycles.open {
             let detail = format!(
                 "cycle {cycle} is still open; apply a catalogue version with `effective: {cycle}`, and void the bill \
@@ -89,10 +88,18 @@ impl RunContext<'_> {
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
-        if let Some(json) = void.contract.take() {
+        if let Some(json) = &void.contract {
             let before = row.clone();
-            row.correct_contract(cycle, &json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
+            row.correct_contract(cycle, json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
         }
+
+        let corrected = row.contract_at(cycle).map(|own| own.version);
+        let (terms, mut compared) = (row.tax_terms(corrected), BTreeMap::from([(corrected, false)]));
+        let mut has_other_tax = |inputs: &Inputs| {
+            let version = inputs.contract.map(|(version, _)| version);
+            *compared.entry(version).or_insert_with(|| row.tax_terms(version) != terms)
+        };
+        let void = Void { contract: None, ..row.cycles.complete_void(cycle, void, &mut has_other_tax)? };
 
         let latest = self.version(row, CycleId::LAST).filter(|_| void.latest_catalogue);
         let mut run = self.run(row, cycle, Cause::Void(void));

@@ -168,8 +168,8 @@ impl Bookkeeper<'_> {
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
         let NewBills { root, cycle, inputs, bills } = new;
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
-        // The credit note of a void is booked together with the new bill, or its money would settle other bills.
-        let mut void: Option<(PayerKey, BookedBill)> = None;
+        // The credit notes of a void are booked together with the new bill, or their money would settle other bills.
+        let mut void: Option<(PayerKey, Vec<BookedBill>)> = None;
         for (IssuedBill { payer, currency, number, issued_at, .. }, kind, payable, reverses) in bills {
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
             let due = data.is_booked(&key, payable, self.catalogue(data, root).as_deref()).then(|| {
@@ -182,14 +182,14 @@ impl Bookkeeper<'_> {
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
             let Some(due) = due else { continue };
             let bill = BookedBill { number, cycle, payable, currency, day, due, reverses };
-            match void.take_if(|(payer, _)| *payer == key) {
-                Some((_, note)) => self.update(data, &key, |own| own.book_void(note, Some(bill))),
-                None if kind == Kind::Void && payable < Money::ZERO => void = Some((key, bill)),
+            match void.take_if(|(payer, _)| *payer == key && kind != Kind::Void) {
+                Some((_, notes)) => self.update(data, &key, |own| own.book_void(notes, Some(bill))),
+                None if kind == Kind::Void => void.get_or_insert((key, Vec::new())).1.push(bill),
                 None => self.update(data, &key, |own| own.book(bill)),
             }
         }
-        if let Some((key, note)) = void {
-            self.update(data, &key, |own| own.book_void(note, None));
+        if let Some((key, notes)) = void {
+            self.update(data, &key, |own| own.book_void(notes, None));
         }
     }
 

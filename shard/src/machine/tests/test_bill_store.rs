@@ -86,8 +86,8 @@ impl TestBillStore {
         let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let (cause, cycles) = (run.map(|run| run.cause), view.cycles(&root).unwrap());
-        let voided = cycles.bill_being_voided().map(|hash| &self.bodies[&hash]);
-        let documents = source.documents(cause.as_ref(), &earlier, voided).unwrap();
+        let voided: Vec<BillBody> = cycles.bills_being_voided().iter().map(|hash| self.bodies[hash].clone()).collect();
+        let documents = source.documents(cause.as_ref(), &earlier, &voided).unwrap();
         let (run, archive) = match source.run {
             Some((index, archive)) => (Some(index), archive),
             None => (None, view.archive(&root, cycle).unwrap()),

@@ -171,6 +171,54 @@ fn one_of_several_bills_of_a_cycle_is_voided() {
 }
 
 #[test]
+fn a_change_of_tax_or_currency_voids_all_bills_of_the_cycle() {
+    let francs = r#"{"id":"fx","mechanism":"currency","from":"USD","to":"CHF","rates":[{"effective":"2024-01-01","rate":"0.9"}]}"#;
+    for (number, clauses, new) in [(1, &[REVERSE_CHARGE][..], "140"), (2, &[VAT, francs], "149.94")] {
+        let mut store = TestBillStore::new(Some(VAT));
+        close(&mut store, "2024-09", 10_000);
+        for bytes in [5_000, -1_000] {
+            store.push("2024-09", bytes);
+            store.start_run("2024-09");
+        }
+        assert_eq!(store.run_for("2024-09", void(number, clauses)), money(&["-119", "-59.5", "11.9", new]));
+        store.restart();
+        assert_eq!(without_effect(&mut store, void(3, clauses)), Ok(()));
+        assert_eq!(store.run_for("2024-09", refund(7, "500")), money(&[&format!("-{new}")]));
+    }
+}
+
+#[test]
+fn a_change_of_tax_corrects_the_proration_credit_of_a_later_cycle() {
+    let (mut store, mut prices) = (TestBillStore::new(None), document("2024-09", "0.01", &[]));
+    let fee = json!({"id": "base", "amount": "365", "period": "year", "in": "advance"});
+    prices["plans"] = json!([{"kind": "Plan", "name": "year", "catalogue": "c", "effective": "2024-09-01", "anchor": "start", "fees": [fee]}]);
+    store.shard.activate(Catalogue::compile(&serde_json::from_value(prices).unwrap()).unwrap(), 2).unwrap();
+    let terms = |tax: &str, end: &str| {
+        format!(r#""clauses":[{tax}],"subscriptions":[{{"id":"main","plan":"year","from":"2024-09-01"{end}}}]"#)
+    };
+    store.contract(&terms(VAT, ""));
+    assert_eq!(store.close("2024-09"), money(&["434.35"]));
+
+    // 304 days come back with 57.76 of VAT, which must be charged again once the fee has none.
+    store.close("2024-10");
+    store.contract_from("2024-11", &terms(VAT, r#","to":"2024-11-01""#));
+    assert_eq!(store.close("2024-11"), money(&["-361.76"]));
+    assert_eq!(store.run_for("2024-09", void_under(1, &terms(REVERSE_CHARGE, ""))), money(&["-434.35", "365"]));
+    assert_eq!(store.run_for("2024-11", Cause::Late), money(&["57.76"]));
+}
+
+#[test]
+fn a_prepayment_cannot_shrink_below_what_later_cycles_drew() {
+    let prepayment =
+        |amount: u32| format!(r#"{{"id":"p","mechanism":"prepayment","amount":"{amount}","purchase":true}}"#);
+    let mut store = TestBillStore::new(Some(&prepayment(250)));
+    assert_eq!([store.close("2024-09"), close(&mut store, "2024-10", 20_000)].concat(), money(&["250", "0"]));
+    assert_eq!(without_effect(&mut store, void(1, &[&prepayment(150)])), Err(Reason::InvalidDocument));
+    assert_eq!(without_effect(&mut store, void(1, &[])), Err(Reason::InvalidDocument));
+    assert_eq!(store.run_for("2024-09", void(1, &[&prepayment(200)])), money(&["-250", "200"]));
+}
+
+#[test]
 fn a_one_off_invoice_has_tax_and_leaves_its_cycle_alone() {
     let mut store = TestBillStore::new(Some(&format!("{DISCOUNT},{CREDIT},{VAT}")));
     // (900 - 100) * 1.19 + 59.70 + 4.18

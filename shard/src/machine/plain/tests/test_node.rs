@@ -187,7 +187,7 @@ impl TestNode {
                 let what = run.map_or(UsageSelection::OnTime, |_| UsageSelection::AtRun(archive.as_deref()));
                 let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
                 let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| body(&bill.body_hash)).collect();
-                let documents = source.documents(None, &earlier, None).unwrap();
+                let documents = source.documents(None, &earlier, &[]).unwrap();
                 unpriced = documents.unpriced;
                 (documents.bodies, source.run.map(|(_, archive)| archive).or_else(|| view.archive(&root, cycle).ok()))
             }

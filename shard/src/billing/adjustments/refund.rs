@@ -54,7 +54,8 @@ pub fn refund_under(
     let header = |amount: Money| credit_note(machine, billed, asked, (amount, left));
     let amount = asked.amount.min(left);
 
-    let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted]);
+    let wanted = if asked.line.is_none() { amount } else { Money::ZERO };
+    let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted], wanted);
     let allocation = (machine > FIRST_MACHINE).then(|| Allocation::new(billed, open()?, posted)).flatten();
     let Some(allocation) = allocation else {
         let mut note = header(amount).filter(|_| asked.line.is_none())?;

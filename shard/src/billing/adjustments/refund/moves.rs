@@ -47,15 +47,18 @@ fn try_add(bill: &mut BillBody, earlier: &[&BillBody]) -> Option<()> {
     Some(())
 }
 
-/// The part of a service's `credit` that exceeds its `charges`.
+/// The part of a service's `credit` that exceeds its `charges`. If only one of its taxes does, all of it is allocated
+/// again.
 fn excess(credit: &ServiceAmounts, charges: &ServiceAmounts, unit: MinorUnit) -> ServiceAmounts {
     if !unit.is_reached_by(charges.gross()) {
         return credit.clone();
     }
     let mut excess = credit.clone();
     excess.add(charges, -1);
-    match excess.gross_by_charge() {
-        weights if weights.is_empty() || !unit.is_reached_by(excess.gross()) => ServiceAmounts::default(),
-        weights => excess.part((unit.round(excess.gross()), true), &weights, unit),
+    let weights = excess.gross_by_charge();
+    if !weights.is_empty() && unit.is_reached_by(excess.gross()) {
+        return excess.part((unit.round(excess.gross()), true), &weights, unit);
     }
+    let mut reversed = credit.taxes.iter().filter(|(key, tax)| !key.is_in_prices && tax.amount > 0);
+    if reversed.any(|(key, _)| excess.taxes[key].amount > 0) { credit.clone() } else { ServiceAmounts::default() }
 }

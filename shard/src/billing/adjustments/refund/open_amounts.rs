@@ -16,15 +16,19 @@ use crate::pricing::order::Stage;
 
 /// The open amounts of a bill's charges. A correction or a credit note of another bill of the cycle can lower them.
 /// `others` are the payer's other documents of the cycle. `posted` are the balances as the bill alone and as the whole
-/// cycle count them. `None` on overflow.
+/// cycle count them. If the lowered charges do not cover the `wanted` amount, the cycle's other charges take their
+/// place. `None` on overflow.
 pub(super) fn of_bill(
     (billed, number): (&BillBody, u64),
     others: &[BillBody],
     [for_bill, for_cycle]: [&Balances; 2],
+    wanted: Money,
 ) -> Option<Amounts> {
     let own_notes: Vec<&BillBody> = others.iter().filter(is_of_bill(billed, number)).collect();
     let mut open = open_amounts(billed, &own_notes, for_bill)?;
     let of_cycle = open_amounts(billed, &Vec::from_iter(others), for_cycle)?;
+    let gross = |amounts: &Amounts| amounts.gross_by_charge().values().sum::<i128>();
+    let (wanted, unit) = (wanted.0.min(gross(&open)), MinorUnit::of(billed));
     for (name, service) in &mut open.0 {
         let Some(of_cycle) = of_cycle.0.get(name) else { continue };
         let is_lowered = |(key, tax): (&TaxKey, &TaxAmount)| {
@@ -35,8 +39,15 @@ pub(super) fn of_bill(
             *service = of_cycle.clone();
         } else if service.taxes.iter().any(is_lowered) && !weights.is_empty() {
             // A further bill has reversed a tax of this one, so the charges have the cycle's taxes by now.
-            *service = of_cycle.part((service.gross(), false), &weights, MinorUnit::of(billed));
+            *service = of_cycle.part((service.gross(), false), &weights, unit);
         }
+    }
+
+    let mut rest = of_cycle;
+    rest.add(&open, -1);
+    let missing = unit.round((wanted - gross(&open)).min(gross(&rest)));
+    if missing > 0 {
+        open.add(&rest.prorated(missing, unit), 1);
     }
     Some(open)
 }

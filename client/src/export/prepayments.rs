@@ -8,8 +8,9 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
 use reckoner_shard::billing::attribute::prorata;
-use reckoner_shard::billing::bill::{Line, LineKind, Source};
+use reckoner_shard::billing::bill::{BillBody, Line, LineKind, Source};
 use reckoner_shard::contract::balance::BalanceKind;
+use reckoner_shard::pricing::order::Stage;
 
 use crate::error::Error;
 use crate::invoice::issued::Invoice;
@@ -18,9 +19,24 @@ use crate::invoice::summary::SumKind;
 /// The credits of a transaction. Those in the currency of the bill add up to its payable, and all others to zero.
 pub type Credits = BTreeMap<(Currency, SumKind), Money>;
 
-/// The prepayments for which a document posts a liability. All others are booked at their face amounts.
+/// The prepayments whose change of liability is known for a document. All others are booked at their face amounts.
 pub fn valued_prepayments(invoice: &Invoice) -> BTreeSet<String> {
-    invoice.body.balances.iter().filter_map(|own| Some(own.key.valued()?.0)).collect()
+    let posted = invoice.body.balances.iter().filter_map(|own| Some(own.key.valued()?.0));
+    posted.chain(charged_instead(&invoice.body).map(str::to_owned)).collect()
+}
+
+/// The prepayments that were already spent when a correction drew on them, so that it charges the whole draw to the
+/// payer. Their liability does not change.
+fn charged_instead(body: &BillBody) -> impl Iterator<Item = &str> {
+    let charges = body.lines.iter().filter(|line| line.stage == Stage::Prepayment && line.rate.is_none());
+    let clauses = charges.filter_map(|line| match &line.source {
+        Source::Clause { clause, drawn: false, .. } => Some(clause.as_str()),
+        _ => None,
+    });
+    clauses.filter(|clause| {
+        let mut keys = body.balances.iter().map(|own| &own.key).filter(|key| *key.of == **clause);
+        !keys.any(|key| matches!(key.kind, BalanceKind::Prepayment | BalanceKind::Purchase))
+    })
 }
 
 /// Replaces the face amounts of valued prepayments with their values.

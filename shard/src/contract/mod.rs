@@ -19,6 +19,7 @@ pub mod document_scope;
 pub mod document_tax;
 mod e_invoice;
 pub mod fee;
+pub mod grants;
 pub mod hints;
 mod known_names;
 pub mod percent;

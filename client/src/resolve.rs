@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter, MeterError};
+use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument};
+use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::series::SeriesKey;
 use tokio::time::Instant;
 
@@ -125,6 +127,28 @@ impl Client {
             return Ok(known);
         }
         of(self.ask_for(std::slice::from_ref(&key.account), true).await?).await
+    }
+
+    /// Why a record whose quantity was a text is rejected, or `None` if a `unique` meter counts it. Any other meter
+    /// gives `unless_unique`. Unknown accounts and meters are asked for again unless that was done after `since`.
+    pub async fn text_refusal(
+        &self,
+        record: &UsageRecord,
+        unless_unique: Refusal,
+        since: Instant,
+    ) -> Result<Option<Refusal>, Error> {
+        let (key, at) = (record.series(), record.start);
+        self.home(&key, at, since).await?;
+        let members = self.members(&key.account, at, since).await?;
+        let Some(member) = members.iter().find(|member| member.holds(at)) else {
+            let detail = format!("account '{}' has no customer at {at}; create the account first", key.account);
+            return Ok(Some(Refusal::new(Reason::UnknownAccount, detail)));
+        };
+        Ok(match self.of_meter(member, &key, |meter| Some(meter.aggregation)).await? {
+            Some(Aggregation::Unique) => None,
+            Some(_) => Some(unless_unique),
+            None => Some(Refusal::new(Reason::UnknownMeter, MeterError::UnknownMeter.to_string())),
+        })
     }
 
     async fn scale(&self, member: &Member, key: &SeriesKey) -> Result<Option<u8>, Error> {

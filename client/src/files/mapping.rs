@@ -74,7 +74,8 @@ impl FieldMapping {
 
     /// A point beside decimal commas may part thousands, so it is never guessed at.
     fn number<'t>(&self, field: &str, text: &'t str) -> Result<Cow<'t, str>, String> {
-        if !self.decimal_comma || self.fixed(field).is_some() {
+        let is_text = || text.contains(|own: char| own.is_alphabetic() && !matches!(own, 'e' | 'E'));
+        if !self.decimal_comma || self.fixed(field).is_some() || is_text() {
             return Ok(text.into());
         }
         let doubt = || {

@@ -4,12 +4,15 @@
 //! JSON lines: one object a line, with the fields of [`UsageRecord`]. CSV: a header that names the same fields;
 //! attributes are columns `attributes.NAME`. An empty value is an absent field.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Deserialize;
 
@@ -19,6 +22,7 @@ use super::mapping::FieldMapping;
 use super::table::{RowError, TableReader, TableRow};
 use super::written::{RecordTexts, RecordView, Value};
 use crate::error::Error;
+use crate::intake::text_value::{MaybeText, is_unique};
 
 /// A longer line is no usage record; it is refused without keeping it in memory.
 const LINE_BYTES_MAX: usize = 1 << 20;
@@ -122,6 +126,22 @@ impl UsageReader {
             Next::Failed(error) => Some(Err(Error::invalid(format!("cannot read {}: {error}", self.name)))),
         }
     }
+
+    /// All rows, with text values for the `unique` meters of a catalogue. A text without a meter is kept, so that the
+    /// record is rejected for the missing meter.
+    pub fn rows_under(mut self, document: &CatalogueDocument) -> impl Iterator<Item = Result<Row, Error>> {
+        let catalogue = LazyCell::new(|| Catalogue::compile(document).ok());
+        let takes_text = move |own: &RecordView<'_>| {
+            let names = [own.service, own.usage_type, own.operation, own.region];
+            catalogue.as_ref().is_some_and(|catalogue| is_unique(catalogue, names) != Some(false))
+        };
+        std::iter::from_fn(move || {
+            self.read(|written| {
+                let view = written.view_with_text(None).and_then(|row| row.resolve(&takes_text));
+                view.map(|view| view.to_record()).map_err(|refusal| refusal.detail)
+            })
+        })
+    }
 }
 
 impl Iterator for UsageReader {
@@ -193,7 +213,7 @@ impl JsonRecord<'_> {
 pub type RecordOrRefusal = Result<UsageRecord, (String, Refusal)>;
 
 /// Receives a row's id, if it has one, and the parsed row or its verdict.
-pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<RecordView<'_>, Refusal>);
+pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>, Refusal>);
 
 /// Reads one JSON object as a record.
 pub fn json_record(text: &str) -> RecordOrRefusal {
@@ -208,7 +228,7 @@ pub fn json_row(text: &str, take: RowSink<'_>) {
         return take("", Err(unreadable("expected an object, like {\"account\":\"acme\",...}".to_owned())));
     }
     match serde_json::from_str::<JsonRecord<'_>>(text) {
-        Ok(record) => take(&record.id.0, record.written().view_or_refusal(None)),
+        Ok(record) => take(&record.id.0, record.written().view_with_text(None)),
         Err(error) => take("", Err(unreadable(json_words(&error)))),
     }
 }
@@ -231,7 +251,7 @@ pub fn csv_rows(text: &str, most: usize, take: RowSink<'_>) -> Result<(), String
             return Err(format!("line {line}: {why}"));
         }
         match cells.map_err(|error| error.message).and_then(|row| columns.check(row).map(|()| columns.written(row))) {
-            Ok(written) => take(written.id, written.view_or_refusal(None)),
+            Ok(written) => take(written.id, written.view_with_text(None)),
             Err(why) => take("", Err(unreadable(why))),
         }
     }
@@ -239,7 +259,8 @@ pub fn csv_rows(text: &str, most: usize, take: RowSink<'_>) -> Result<(), String
 }
 
 /// A row as a checked record that owns its texts.
-pub fn checked(id: &str, row: Result<RecordView<'_>, Refusal>) -> RecordOrRefusal {
+fn checked(id: &str, row: Result<MaybeText<RecordView<'_>>, Refusal>) -> RecordOrRefusal {
+    let row = row.and_then(|row| row.resolve(|_| false));
     row.and_then(|view| view.check().map(|()| view.to_record())).map_err(|refusal| (id.to_owned(), refusal))
 }
 

@@ -10,6 +10,8 @@ use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions,
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use crate::intake::text_value::{MaybeText, hash_of};
+
 /// The fields of a record as they were written; empty where they are absent.
 #[derive(Clone, Debug, Default)]
 pub struct RecordTexts<'r> {
@@ -147,17 +149,22 @@ impl<'r> RecordTexts<'r> {
 
     /// The parsed record, or which field is wrong.
     pub fn view(self) -> Result<RecordView<'r>, String> {
-        self.parse(None)
+        self.view_or_refusal(None).map_err(|refusal| refusal.detail)
     }
 
     /// The parsed record, or its verdict. A caller that has parsed the usage time already passes it as `start`.
     pub fn view_or_refusal(self, start: Option<Timestamp>) -> Result<RecordView<'r>, Refusal> {
-        let quantity = self.quantity;
-        let reason = || Excess::parse(quantity).map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
-        self.parse(start).map_err(|why| Refusal::new(reason(), why))
+        self.view_with_text(start)?.resolve(|_| false)
     }
 
-    fn parse(self, start: Option<Timestamp>) -> Result<RecordView<'r>, String> {
+    /// The same as [`RecordTexts::view_or_refusal`], but the quantity may be a text.
+    pub fn view_with_text(self, start: Option<Timestamp>) -> Result<MaybeText<RecordView<'r>>, Refusal> {
+        let MaybeText { record: quantity, unless_unique } = quantity_or_text(self.quantity);
+        let record = self.parse(start, quantity).map_err(|why| Refusal::new(Reason::InvalidValue, why))?;
+        Ok(MaybeText { record, unless_unique })
+    }
+
+    fn parse(self, start: Option<Timestamp>, (quantity, excess): (i128, Excess)) -> Result<RecordView<'r>, String> {
         let RecordTexts { id, operation, region, mut attributes, .. } = self;
         let some = |value: &'r str| (!value.is_empty()).then_some(value);
         let needed = |name: &str, value: &'r str| some(value).ok_or_else(|| format!("{name} is missing"));
@@ -166,7 +173,7 @@ impl<'r> RecordTexts<'r> {
 
         let account = AccountId::new(needed("account", self.account)?).map_err(|bad| format!("account: {bad}"))?;
         let (service, usage_type) = (needed("service", self.service)?, needed("usage_type", self.usage_type)?);
-        let (quantity, excess) = number("quantity", needed("quantity", self.quantity)?)?;
+        needed("quantity", self.quantity)?;
         let start = start.map_or_else(|| time("start", needed("start", self.start)?), Ok)?;
         let end = some(self.end).map(|value| time("end", value)).transpose()?;
         let amount = some(self.amount).map(|value| number("amount", value)).transpose()?;
@@ -181,6 +188,18 @@ impl<'r> RecordTexts<'r> {
         let (values, corrects) =
             (RecordValues { quantity: Quantity(quantity), start, end, amount, excess }, some(self.corrects));
         Ok(RecordView { id, account, service, usage_type, operation, region, attributes, values, corrects })
+    }
+}
+
+/// Parses a quantity. Anything but a number is replaced by its hash.
+#[inline]
+pub(crate) fn quantity_or_text(text: &str) -> MaybeText<(i128, Excess)> {
+    match Excess::parse(text) {
+        Ok(record) => MaybeText { record, unless_unique: None },
+        Err(bad) => MaybeText {
+            record: (hash_of(text).0, Excess::default()),
+            unless_unique: Some(Refusal::new(reason_of(&bad), format!("quantity: {bad}"))),
+        },
     }
 }
 

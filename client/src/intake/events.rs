@@ -109,7 +109,8 @@ impl Records for Events<'_> {
             corrects: corrects.unwrap_or_default(),
             attributes: attributes.filter(|(_, value)| !value.is_empty()).collect(),
         };
-        let record = buffer.add(&texts.view_or_refusal(Some(*start))?)?;
+        let view = texts.view_with_text(Some(*start))?.resolve(|_| meter.aggregation == Aggregation::Unique)?;
+        let record = buffer.add(&view)?;
         Ok(RecordBody { record, meter: Some(index), is_partial: !ignored.is_empty() })
     }
 }

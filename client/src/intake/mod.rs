@@ -7,4 +7,5 @@ pub mod events;
 pub mod packing;
 pub mod records;
 pub mod rows;
+pub mod text_value;
 pub mod unpriced;

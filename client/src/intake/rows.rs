@@ -1,5 +1,7 @@
 //! Rows with ids of one producer, as the intake reads them.
 
+use std::collections::BTreeMap;
+
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -7,6 +9,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::records::{RecordBody, RecordHead, Records};
+use super::text_value::{MaybeText, is_unique};
 use crate::batch::buffer::{BufferedRecord, RecordBuffer};
 use crate::files::written::RecordView;
 
@@ -39,17 +42,23 @@ pub struct RowList {
     ids: String,
     /// Each row, and where its id ends.
     rows: Vec<(Result<BufferedRecord, Refusal>, usize)>,
+    /// [`MaybeText::unless_unique`] of the rows whose quantity is a text, by position.
+    unless_unique: BTreeMap<usize, Refusal>,
 }
 
 impl RowList {
     /// A list with room for so many rows.
     pub fn with_capacity(rows: usize) -> RowList {
-        RowList { buffer: RecordBuffer::with_capacity(rows), ids: String::new(), rows: Vec::with_capacity(rows) }
+        RowList { buffer: RecordBuffer::with_capacity(rows), rows: Vec::with_capacity(rows), ..RowList::default() }
     }
 
     /// Adds a row, or the reason why it is invalid.
-    pub fn push(&mut self, id: &str, row: Result<RecordView<'_>, Refusal>) {
-        let row = row.and_then(|view| self.buffer.add(&view)).and_then(|record| match id.is_empty() {
+    pub fn push(&mut self, id: &str, row: Result<MaybeText<RecordView<'_>>, Refusal>) {
+        let row = row.and_then(|MaybeText { record, unless_unique }| {
+            self.unless_unique.extend(unless_unique.map(|refusal| (self.rows.len(), refusal)));
+            self.buffer.add(&record)
+        });
+        let row = row.and_then(|record| match id.is_empty() {
             false => Ok(record),
             true => {
                 let detail = "the row has no `id`, and the request has no producer session number (`epoch`); give the \
@@ -92,7 +101,15 @@ impl Records for RowsById {
         Ok(RecordHead { producer: &self.producer, account: account.as_str(), start: values.start, end: values.end })
     }
 
-    fn body(&mut self, at: usize, _: &Catalogue, _: &mut RecordBuffer) -> Result<RecordBody, Refusal> {
-        Ok(RecordBody { record: self.list.rows[at].0.clone()?, meter: None, is_partial: false })
+    fn body(&mut self, at: usize, catalogue: &Catalogue, buffer: &mut RecordBuffer) -> Result<RecordBody, Refusal> {
+        let record = self.list.rows[at].0.clone()?;
+        if let Some(refusal) = self.list.unless_unique.get(&at) {
+            // The intake rejects a record without a meter, after it has looked for a newer catalogue.
+            let own = buffer.dimensions(&record);
+            if is_unique(catalogue, [&own.service, &own.usage_type, &own.operation, &own.region]) == Some(false) {
+                return Err(refusal.clone());
+            }
+        }
+        Ok(RecordBody { record, meter: None, is_partial: false })
     }
 }

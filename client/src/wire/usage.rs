@@ -8,7 +8,8 @@ use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
 
 use super::refusals::refusal;
-use crate::files::written::reason_of;
+use crate::files::written::quantity_or_text;
+use crate::intake::text_value::MaybeText;
 use crate::proto;
 
 /// A record as a row of strings; `sequence` is 0 for a producer by id.
@@ -32,6 +33,11 @@ pub fn row(record: &UsageRecord, sequence: u64) -> proto::UsageRow {
 
 /// A row of strings as a record; refused where a name or number is none.
 pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
+    record_with_text(row)?.resolve(|_| false)
+}
+
+/// The same as [`record`], but the quantity may be a text.
+pub fn record_with_text(row: &proto::UsageRow) -> Result<MaybeText<UsageRecord>, Refusal> {
     let invalid = |what: &str, why: String| Refusal::new(Reason::InvalidValue, format!("{what}: {why}"));
     let mut attributes = std::collections::BTreeMap::new();
     for attribute in &row.attributes {
@@ -39,8 +45,10 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
             return Err(invalid("attributes", format!("'{}' appears twice; specify it only once", attribute.name)));
         }
     }
-    let (quantity, excess) =
-        Excess::parse(&row.quantity).map_err(|bad| Refusal::new(reason_of(&bad), format!("quantity: {bad}")))?;
+    if row.quantity.is_empty() {
+        return Err(Refusal::new(Reason::InvalidValue, "quantity is missing"));
+    }
+    let MaybeText { record: (quantity, excess), unless_unique } = quantity_or_text(&row.quantity);
     let amount =
         row.amount.as_deref().map(Excess::parse).transpose().map_err(|bad| invalid("amount", bad.to_string()))?;
     let record = UsageRecord {
@@ -59,7 +67,7 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
         corrects: row.corrects.clone(),
     };
     record.check()?;
-    Ok(record)
+    Ok(MaybeText { record, unless_unique })
 }
 
 /// Name and value pairs as the contract carries them.

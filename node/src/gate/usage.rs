@@ -47,6 +47,7 @@ pub async fn push(
     if caller.is_confined() {
         refuse_foreign(context, caller, &mut rows).await?;
     }
+    rows::check_texts(context, &mut rows).await?;
     rows::push(context, producer, epoch, &rows).await
 }
 

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::response::Response;
 use reckoner_client::cli::push::PRODUCER;
-use reckoner_client::files::usage::{RowSink, checked, csv_rows, json_row};
+use reckoner_client::files::usage::{RowSink, csv_rows, json_row};
 use reckoner_client::intake::records::Records as _;
 use reckoner_client::intake::rows::{Envelope, RowList, envelope_of};
 use reckoner_shard::usage::record::UsageRecord;
@@ -43,9 +43,10 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     // The ids of numbered rows only label their verdicts.
     let (mut labels, mut rows) = (Vec::new(), Vec::new());
     read(kind, &text, &envelope, &mut |id, row| {
-        let record = checked(id, row).map(|record| UsageRecord { id: String::new(), ..record });
+        let row = row.and_then(|row| row.record.check().map(|()| row));
+        let record = row.map(|row| row.map(|view| UsageRecord { id: String::new(), ..view.to_record() }));
         labels.push(Label { id: id.to_owned(), ignored: Vec::new() });
-        rows.push(Row { sequence: first.saturating_add(rows.len() as u64), record: record.map_err(|(_, why)| why) });
+        rows.push(Row::new(first.saturating_add(rows.len() as u64), record));
     })?;
     usage::admit(caller, rows.len())?;
     let (verdicts, positions) = usage::push(context, caller, (producer, envelope.epoch), rows, text.len()).await?;

@@ -10,12 +10,14 @@ use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::files::written::RecordView;
 use reckoner_client::intake::rows::RowList;
+use reckoner_client::intake::text_value::MaybeText;
 use reckoner_client::proto::Position;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
+use tokio::time::Instant;
 
 use super::context::Context;
 use super::usage::intake::{Access, Intake};
@@ -29,6 +31,17 @@ pub struct Row {
     /// Of a producer with an epoch.
     pub sequence: u64,
     pub record: Result<UsageRecord, Refusal>,
+    /// See [`MaybeText::unless_unique`].
+    pub unless_unique: Option<Refusal>,
+}
+
+impl Row {
+    pub fn new(sequence: u64, row: Result<MaybeText<UsageRecord>, Refusal>) -> Row {
+        match row {
+            Ok(MaybeText { record, unless_unique }) => Row { sequence, record: Ok(record), unless_unique },
+            Err(refusal) => Row { sequence, record: Err(refusal), unless_unique: None },
+        }
+    }
 }
 
 /// What the batcher has answered. Most records are accepted on time; only the others are noted one by one.
@@ -42,6 +55,20 @@ struct Answers {
 pub fn check_count(rows: usize) -> Result<(), Refusal> {
     let detail = || format!("the request has more than {BATCH_RECORDS_MAX} rows; split it into smaller requests");
     (rows <= BATCH_RECORDS_MAX).then_some(()).ok_or_else(|| Refusal::new(Reason::BatchTooLarge, detail()))
+}
+
+/// Rejects the rows whose quantity is a text that no `unique` meter counts. Numbered rows need this before [`push`].
+pub async fn check_texts(context: &Context, rows: &mut [Row]) -> Result<(), ApiError> {
+    let texts = rows.iter().filter(|row| row.unless_unique.is_some()).flat_map(|row| &row.record);
+    let (accounts, since) = (Vec::from_iter(texts.map(|record| record.account.clone())), Instant::now());
+    context.client.prefetch(&accounts, since).await.map_err(ApiError::of_client)?;
+    for row in rows {
+        let (Ok(record), Some(refusal)) = (&row.record, row.unless_unique.take()) else { continue };
+        if let Some(refusal) = context.client.text_refusal(record, refusal, since).await.map_err(ApiError::of_client)? {
+            row.record = Err(refusal);
+        }
+    }
+    Ok(())
 }
 
 /// Pushes the rows of one producer. Answers a verdict for each, in order, and one position a shard.
@@ -117,8 +144,9 @@ pub fn producer_in(name: &str) -> Result<ProducerId, ApiError> {
 /// Rows as the intake reads them.
 pub fn list_of(rows: &[Row]) -> RowList {
     let mut list = RowList::default();
-    for Row { record, .. } in rows {
-        list.push(record.as_ref().map_or("", |own| &own.id), record.as_ref().map(RecordView::of).map_err(Clone::clone));
+    for Row { record, unless_unique, .. } in rows {
+        let view = |own| MaybeText { record: RecordView::of(own), unless_unique: unless_unique.clone() };
+        list.push(record.as_ref().map_or("", |own| &own.id), record.as_ref().map(view).map_err(Clone::clone));
     }
     list
 }

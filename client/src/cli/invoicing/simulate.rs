@@ -115,7 +115,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
 
     // Each record keeps its line number, so that a refusal can point into the file.
     let (mut records, mut lines, mut refused) = (Vec::new(), Vec::new(), Problems::new(usize::MAX));
-    for row in usage.map(UsageReader::open).transpose()?.into_iter().flatten() {
+    for row in usage.map(UsageReader::open).transpose()?.into_iter().flat_map(|own| own.rows_under(chosen.catalogue)) {
         let row = row?;
         match row.record {
             Ok(record) => {

@@ -13,10 +13,11 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::problems::{PROBLEMS_LISTED, Problem, Problems, UNREADABLE};
 use super::push_arguments::PushArguments;
-use super::survey::{KnownBy, Survey, survey};
+use super::survey::{KnownBy, Survey, lacks_meter, survey};
 use crate::batch::batcher::Batcher;
 use crate::batch::buffer::{BufferedRecord, RecordBuffer};
 use crate::batch::feeder::Feeder;
@@ -29,6 +30,7 @@ use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
 use crate::files::usage::{Row, UsageReader};
 use crate::files::written::RecordTexts;
+use crate::intake::text_value::MaybeText;
 use crate::intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 use crate::proto;
 
@@ -138,7 +140,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     }
     drop(reader);
 
-    let survey = survey(&input, arguments)?;
+    let survey = survey(&client, &input, arguments).await?;
     let producer = producer(&input, arguments, survey.known_by)?;
     // A named file may still be growing: what of its last line is there waits for the rest.
     if survey.problems.count() > 0 || survey.stopped.is_some() && arguments.producer.is_none() {
@@ -263,11 +265,11 @@ struct Feed {
 }
 
 /// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
-type CheckedRow = Result<BufferedRecord, Box<UsageRecord>>;
+type CheckedRow = MaybeText<Result<BufferedRecord, Box<UsageRecord>>>;
 
 fn check_row(buffer: &mut RecordBuffer, written: RecordTexts<'_>) -> Result<CheckedRow, String> {
-    let view = written.view()?;
-    Ok(buffer.add(&view).map_err(|_| Box::new(view.to_record())))
+    let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
+    Ok(row.map(|view| buffer.add(&view).map_err(|_| Box::new(view.to_record()))))
 }
 
 async fn feed(
@@ -293,14 +295,22 @@ async fn feed(
             feed.unpriced = feeder.unpriced.iter().take(UNPRICED_LISTED).map(|own| (**own).clone().into()).collect();
             return Ok(());
         }
-        let valid = window.iter().filter_map(|row| row.record.as_ref().ok()?.as_ref().ok());
+        let valid = window.iter().filter_map(|row| row.record.as_ref().ok()?.record.as_ref().ok());
         let mut accounts: Vec<_> = valid.map(|record| record.account.clone()).collect();
         accounts.dedup();
+        let since = Instant::now();
         batcher.look_up(&accounts).await?;
 
         for Row { line, record } in window.drain(..) {
-            let record = match record {
-                Ok(record) => record,
+            let refusal = match &record {
+                Ok(MaybeText { record: Ok(own), unless_unique: Some(refusal) }) => {
+                    Box::pin(client.text_refusal(&buffer.to_record(own), refusal.clone(), since)).await?
+                }
+                _ => None,
+            };
+            let unreadable = refusal.as_ref().filter(|own| !lacks_meter(own));
+            let record = match unreadable.map_or(record, |own| Err(own.detail.clone())) {
+                Ok(row) => row.record,
                 Err(why) => {
                     feed.unreadable += 1;
                     told.lock().problems.add(line, UNREADABLE, &why);
@@ -311,9 +321,12 @@ async fn feed(
             if !is_by_line {
                 told.lock().lines.add(record.as_ref().map_or_else(|own| &*own.id, |own| buffer.id(own)), line);
             }
-            match record {
-                Ok(record) => feeder.push(is_by_line.then_some(line), &buffer, &record).await?,
-                Err(record) => batcher.push_record(is_by_line.then_some(line), &record).await?,
+            match (record, refusal) {
+                (Ok(record), Some(refusal)) => {
+                    batcher.refuse(is_by_line.then_some(line), buffer.id(&record), refusal)?
+                }
+                (Ok(record), None) => feeder.push(is_by_line.then_some(line), &buffer, &record).await?,
+                (Err(record), _) => batcher.push_record(is_by_line.then_some(line), &record).await?,
             }
         }
     }

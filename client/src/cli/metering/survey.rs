@@ -1,12 +1,18 @@
 //! Reads a usage file once before anything is sent. It finds out whether the records have ids and, if they are
 //! identified by line number, whether all lines are valid. Its memory does not grow with the file.
 
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::usage::record::UsageRecord;
+use tokio::time::Instant;
+
 use super::problems::{PROBLEMS_LISTED, Problems, UNREADABLE};
 use super::push_arguments::PushArguments;
+use crate::client::Client;
 use crate::error::Error;
 use crate::files::input::Input;
 use crate::files::usage::UsageReader;
 use crate::files::written::RecordTexts;
+use crate::intake::text_value::MaybeText;
 
 /// Lines without an id that are named; more are counted.
 const LINES_NAMED: usize = 5;
@@ -34,13 +40,15 @@ enum Line {
     WithId,
     /// With the reason and detail of its problem, if it has one.
     WithoutId(Option<(String, String)>),
+    /// Without an id and with a text as its quantity. Any meter but a `unique` one gives this rejection.
+    WithText(Box<UsageRecord>, Refusal),
 }
 
 /// Looks through a file. An error where only some of its records have ids.
-pub fn survey(input: &Input, arguments: &PushArguments) -> Result<Survey, Error> {
+pub async fn survey(client: &Client, input: &Input, arguments: &PushArguments) -> Result<Survey, Error> {
     let mut reader = UsageReader::new(input, arguments.format, arguments.mapping())?;
     let (mut with, mut without, mut named) = (0_u64, 0_u64, Vec::new());
-    let (mut problems, mut stopped) = (Problems::new(PROBLEMS_LISTED), None);
+    let (mut problems, mut stopped, since) = (Problems::new(PROBLEMS_LISTED), None, Instant::now());
 
     while let Some(row) = reader.read(|written| Ok(Line::new(written, arguments.by_line))) {
         let row = match row {
@@ -50,18 +58,27 @@ pub fn survey(input: &Input, arguments: &PushArguments) -> Result<Survey, Error>
                 break;
             }
         };
-        match row.record {
-            Ok(Line::WithId) => with += 1,
-            Ok(Line::WithoutId(problem)) => {
-                without += 1;
-                if named.len() < LINES_NAMED {
-                    named.push(row.line.to_string());
-                }
-                if let Some((reason, detail)) = problem {
-                    problems.add(row.line, &reason, &detail);
-                }
+        let problem = match row.record {
+            Ok(Line::WithId) => {
+                with += 1;
+                continue;
             }
-            Err(why) => problems.add(row.line, UNREADABLE, &why),
+            Err(why) => {
+                problems.add(row.line, UNREADABLE, &why);
+                continue;
+            }
+            Ok(Line::WithoutId(problem)) => problem,
+            Ok(Line::WithText(record, refusal)) => client
+                .text_refusal(&record, refusal, since)
+                .await?
+                .map(|own| (if lacks_meter(&own) { own.reason.code() } else { UNREADABLE.to_owned() }, own.detail)),
+        };
+        without += 1;
+        if named.len() < LINES_NAMED {
+            named.push(row.line.to_string());
+        }
+        if let Some((reason, detail)) = problem {
+            problems.add(row.line, &reason, &detail);
         }
     }
 
@@ -84,14 +101,23 @@ pub fn survey(input: &Input, arguments: &PushArguments) -> Result<Survey, Error>
     Ok(Survey { known_by: KnownBy::Line, records, problems, stopped })
 }
 
+/// Whether a text was rejected because its meter was not found. The line itself may be valid.
+pub(super) fn lacks_meter(refusal: &Refusal) -> bool {
+    matches!(refusal.reason, Reason::UnknownAccount | Reason::UnknownMeter)
+}
+
 impl Line {
     fn new(written: RecordTexts<'_>, by_line: bool) -> Line {
         if !by_line && !written.id.is_empty() {
             return Line::WithId;
         }
-        Line::WithoutId(match written.view() {
-            Ok(view) => view.check().err().map(|refusal| (refusal.reason.code(), refusal.detail)),
-            Err(why) => Some((UNREADABLE.to_owned(), why)),
-        })
+        let MaybeText { record, unless_unique } = match written.view_with_text(None) {
+            Ok(row) => row,
+            Err(refusal) => return Line::WithoutId(Some((UNREADABLE.to_owned(), refusal.detail))),
+        };
+        match (record.check(), unless_unique) {
+            (Ok(()), Some(refusal)) => Line::WithText(Box::new(record.to_record()), refusal),
+            (checked, _) => Line::WithoutId(checked.err().map(|refusal| (refusal.reason.code(), refusal.detail))),
+        }
     }
 }

@@ -10,7 +10,7 @@ use reckoner_client::proto::{
     FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
     PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
 };
-use reckoner_client::wire::usage::{RowVerdicts, record};
+use reckoner_client::wire::usage::{RowVerdicts, record_with_text};
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{ProducerId, ShardId};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
@@ -96,11 +96,8 @@ impl Usage for UsageService {
     async fn push_rows(&self, request: Request<PushRowsRequest>) -> Result<Response<PushRowsReply>, Status> {
         let (caller, request) = caller::split(request)?;
         usage::admit(&caller, request.rows.len())?;
-        let row = |row: &UsageRow| {
-            let record = record(row)
-                .map(|own| if request.epoch.is_some() { UsageRecord { id: String::new(), ..own } } else { own });
-            Row { sequence: row.sequence, record }
-        };
+        let identify = |own| if request.epoch.is_some() { UsageRecord { id: String::new(), ..own } } else { own };
+        let row = |row: &UsageRow| Row::new(row.sequence, record_with_text(row).map(|own| own.map(identify)));
         let (rows, bytes) = (request.rows.iter().map(row).collect(), prost::Message::encoded_len(&request));
         let (verdicts, positions) =
             usage::push(&self.0, &caller, (&request.producer, request.epoch), rows, bytes).await?;

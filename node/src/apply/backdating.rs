@@ -19,7 +19,11 @@ pub async fn is_allowed(context: &Arc<Context>, catalogue: &Catalogue) -> Result
 }
 
 /// The registered version of the same catalogue that applies to a cycle.
-async fn version_at(context: &Arc<Context>, of: &Catalogue, cycle: u32) -> Result<Option<Arc<Catalogue>>, ApiError> {
+pub(super) async fn version_at(
+    context: &Arc<Context>,
+    of: &Catalogue,
+    cycle: u32,
+) -> Result<Option<Arc<Catalogue>>, ApiError> {
     let state = context.meta.state();
     let rows = state.catalogues().iter().filter(|row| row.name == of.name.as_str() && row.effective <= cycle);
     let Some(Ok(hash)) = rows.max_by_key(|row| row.effective).map(|row| Hash::try_from(&row.hash[..])) else {

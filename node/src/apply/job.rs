@@ -24,6 +24,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::backdating;
+use super::upgrade::is_upgraded;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::peers::{blobs, calls};
@@ -238,6 +239,12 @@ async fn check_catalogue(
         && backdating::is_allowed(context, &compiled).await?
     {
         return Ok(Vec::new());
+    }
+    if before.as_ref().is_some_and(|own| !own.changed_meters(&compiled).is_empty()) && !is_upgraded(context).await {
+        return Err(ApiError::unavailable(
+            "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
+             upgrade and try again",
+        ));
     }
     let own = document.clone();
     let mut problems =

@@ -136,18 +136,20 @@ async fn holding(context: &Arc<Context>, job: &JobRow, holds: bool) -> Result<BT
             None => {
                 let (Content::Catalogue(document), _) = content(context, job, step).await? else { continue };
                 let (name, hash, mut effective) = (document.name.clone(), hash_of(job, step)?, document.effective);
-                let (mut stages, mut not_for) = (0, Arc::default());
+                let (mut stages, mut not_for, mut changed_meters) = (0, Arc::default(), Vec::new());
                 if holds {
                     let known = blobs::catalogue(context, &hash).await;
                     known.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
                     if let Some(compiled) = context.catalogues.catalogue(&hash) {
                         (stages, not_for) = (bits_of(&compiled.stages), compiled.not_for.clone());
+                        let newest = backdating::version_at(context, &compiled, u32::MAX).await?;
+                        changed_meters = newest.map(|own| own.changed_meters(&compiled)).unwrap_or_default();
                         if backdating::is_allowed(context, &compiled).await? {
                             (effective, stages) = (CycleId::LAST, u32::MAX);
                         }
                     }
                 }
-                let command = Command::HoldCatalogue { name, hash, effective, stages, not_for, holds };
+                let command = Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds };
                 known.insert(step.document, command.clone());
                 command
             }
@@ -247,7 +249,7 @@ async fn activate(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
         effective: document.effective,
     };
 
-    // A shard takes a backdated version only after it has switched to machine version 2, which takes a few seconds.
+    // Backdated versions and meter changes need machine version 2, and a shard takes a few seconds to switch to it.
     for _ in 0..UPGRADE_SECONDS {
         match execute(context, step, command.clone()).await {
             Err(ApiError::Refused(own)) if own.reason == Reason::EffectiveTooEarly => {

@@ -126,11 +126,11 @@ impl State {
                 let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
                 self.activate_catalogue(name, version, effects)
             }
-            Command::HoldCatalogue { name, hash, effective, stages, not_for, holds: true } => {
+            Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds: true } => {
                 let (hash, effective, not_for) = (*hash, *effective, not_for.clone());
                 // Its number follows once everybody can have it.
                 let version = CatalogueVersion { version: u64::MAX, hash, effective, not_for };
-                self.hold_catalogue(name, version, *stages)
+                self.hold_catalogue(name, version, *stages, changed_meters)
             }
             Command::HoldCatalogue { hash, .. } => Ok(self.release_catalogue(hash)),
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::numbering::register::Reservations;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
-use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, ProducerId, ShardId, Slot};
+use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -57,6 +57,8 @@ pub enum Command {
         effective: CycleId,
         stages: u32,
         not_for: Arc<[AccountId]>,
+        /// The meters that the version changes. They must have no usage from `effective` on.
+        changed_meters: Vec<MeterId>,
         holds: bool,
     },
     /// A catalogue version governs cycles from `effective` on. Its compiled form is handed in beside the entry.

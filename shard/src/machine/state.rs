@@ -30,6 +30,7 @@ use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
 use crate::pricing::document_record::EachRecord;
+use crate::pricing::meter_versions::MeterChange;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
 use crate::usage::id_runs::IdRuns;
@@ -79,7 +80,10 @@ pub struct MeterRow {
     pub catalogue: u16,
     pub id: MeterId,
     pub scale: u32,
+    /// The bucket of the newest version; see [`MeterRow::bucket_in`].
     pub bucket: Bucket,
+    /// The changes between its versions, oldest first.
+    pub changes: Vec<MeterChange>,
     pub aggregation: Aggregation,
     /// Of a level alone.
     pub level: LevelDocument,
@@ -98,8 +102,13 @@ impl MeterRow {
     /// Whether a record is one add to a month's lot.
     #[inline]
     pub fn is_plain(&self) -> bool {
-        let is_sum = self.bucket == Bucket::Month && self.aggregation == Aggregation::Sum;
-        is_sum && !(self.of_amount | self.keeps_records | self.each_record.is_some())
+        self.bucket == Bucket::Month && self.only_adds()
+    }
+
+    /// Whether a record adds its quantity to a counter and does nothing else.
+    #[inline]
+    pub(super) fn only_adds(&self) -> bool {
+        self.aggregation == Aggregation::Sum && !(self.of_amount | self.keeps_records | self.each_record.is_some())
     }
 
     /// Whether a cycle's counter is a sum and a number of records, and nothing else.

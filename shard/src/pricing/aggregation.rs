@@ -2,6 +2,7 @@
 //! what a cycle of it comes to in `billing::measure`.
 
 use super::document::{Aggregation, Bucket};
+use crate::base::refusal::{Reason, Refusal};
 
 /// The rules of one aggregation.
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +88,47 @@ pub const AGGREGATIONS: [AggregationRules; 7] = [
 impl Aggregation {
     pub fn rules(self) -> &'static AggregationRules {
         &AGGREGATIONS[self as usize]
+    }
+}
+
+/// Rejects a correction for a meter that cannot take a record back.
+pub fn check_correction(
+    aggregation: Aggregation,
+    keeps_records: bool,
+    meter: &str,
+    corrects: bool,
+) -> Result<(), Refusal> {
+    if !corrects {
+        return Ok(());
+    }
+    let Some(why) = why_no_corrections(aggregation, keeps_records, meter) else { return Ok(()) };
+    let detail = format!("{why}; send further usage without the `corrects` field, or {LOWER_THE_BILL}");
+    Err(Refusal::new(Reason::InvalidValue, detail))
+}
+
+/// The remedy for excess usage on a meter that accepts no corrections.
+pub(crate) const LOWER_THE_BILL: &str = "issue a credit note if too much was counted";
+
+/// The reason why a meter accepts no corrections, or `None` if it accepts them.
+pub(crate) fn why_no_corrections(aggregation: Aggregation, keeps_records: bool, meter: &str) -> Option<String> {
+    let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("individual records");
+    let keeps = aggregation.rules().irreversible.or(of_records)?;
+    Some(format!("meter {meter} does not accept corrections, because it stores {keeps} rather than a running total"))
+}
+
+/// What of a record counts: its quantity, or the amount that it must carry where its meter counts amounts, and must not
+/// where it does not.
+pub fn counted_of<T>(of_amount: bool, meter: &str, quantity: T, amount: Option<T>) -> Result<T, Refusal> {
+    let invalid = |detail| Err(Refusal::new(Reason::InvalidValue, detail));
+    match (of_amount, amount) {
+        (true, Some(amount)) => Ok(amount),
+        (true, None) => {
+            invalid(format!("meter {meter} counts amounts of money, but the record has no `amount`; add one"))
+        }
+        (false, None) => Ok(quantity),
+        (false, Some(_)) => {
+            invalid(format!("the record has an `amount`, but meter {meter} does not count money; remove `amount`"))
+        }
     }
 }
 

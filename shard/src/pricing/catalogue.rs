@@ -7,6 +7,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
+pub use super::aggregation::{check_correction, counted_of};
 use super::compile_ladder;
 use super::document::{Aggregation, Bucket, LevelDocument, MeterDocument, TaxRounding};
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
@@ -26,7 +27,6 @@ use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::numbering::NumberingDocument;
 use crate::base::party::IssuerDocument;
 use crate::base::payment_terms::PaymentTerms;
-use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
 
@@ -115,40 +115,6 @@ impl Meter {
     }
 }
 
-/// Some meters keep of a record what cannot be taken back.
-pub fn check_correction(
-    aggregation: Aggregation,
-    keeps_records: bool,
-    meter: &str,
-    corrects: bool,
-) -> Result<(), Refusal> {
-    let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("individual records");
-    if let Some(keeps) = aggregation.rules().irreversible.or(of_records).filter(|_| corrects) {
-        let detail = format!(
-            "meter {meter} does not accept corrections, because it stores {keeps} rather than a \
-             running total; send the record without the `corrects` field"
-        );
-        return Err(Refusal::new(Reason::InvalidValue, detail));
-    }
-    Ok(())
-}
-
-/// What of a record counts: its quantity, or the amount that it must carry where its meter counts amounts, and must not
-/// where it does not.
-pub fn counted_of<T>(of_amount: bool, meter: &str, quantity: T, amount: Option<T>) -> Result<T, Refusal> {
-    let invalid = |detail| Err(Refusal::new(Reason::InvalidValue, detail));
-    match (of_amount, amount) {
-        (true, Some(amount)) => Ok(amount),
-        (true, None) => {
-            invalid(format!("meter {meter} counts amounts of money, but the record has no `amount`; add one"))
-        }
-        (false, None) => Ok(quantity),
-        (false, Some(_)) => {
-            invalid(format!("the record has an `amount`, but meter {meter} does not count money; remove `amount`"))
-        }
-    }
-}
-
 /// Why a record has no meter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MeterError {
@@ -158,8 +124,8 @@ pub enum MeterError {
     )]
     UnknownMeter,
     #[error(
-        "the meter does not declare attribute '{0}'; remove the attribute from the usage record, or declare a \
-         new meter that has the attribute"
+        "the meter does not declare attribute '{0}'; remove the attribute from the usage record, or add it to \
+         the meter's `attributes` in a new catalogue version"
     )]
     UnknownAttribute(String),
 }

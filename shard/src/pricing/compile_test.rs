@@ -248,11 +248,11 @@ fn rates_that_leave_no_room_are_refused() {
 }
 
 #[test]
-fn a_meter_never_changes() {
+fn a_meter_keeps_its_scale_and_its_attributes() {
     let before = Catalogue::compile(&document(|_| {})).unwrap();
     let after = document(|value| {
         value["meters"][0]["scale"] = json!(2);
-        value["meters"][0]["attributes"] = json!(["class", "owner"]);
+        value["meters"][0]["attributes"] = json!(["owner"]);
         value["currency"] = json!("EUR");
         value["meters"].as_array_mut().unwrap().remove(1);
     });
@@ -261,7 +261,7 @@ fn a_meter_never_changes() {
         "currency: the catalogue's currency is USD and cannot be changed to EUR",
         "meters[0].scale: meter s3-storage has `scale` set to '0', but this version changes it to '2'",
         "meters[0].attributes: meter s3-storage has `attributes` set to 'class', but this version changes it to \
-         'class, owner'",
+         'owner'",
         "meters: meter ec2-box is missing from this version",
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");

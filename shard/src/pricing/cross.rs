@@ -60,7 +60,7 @@ impl Compiler<'_> {
                              declares that attribute",
                             price.id
                         ),
-                        "declare a new meter that lists the attribute in `attributes`, or remove the attribute from \
+                        "add the attribute to the meter's `attributes`, or remove the attribute from \
                          `split_by`",
                     );
                 }

@@ -137,8 +137,8 @@ pub enum RoundingAt {
     Line,
 }
 
-/// A meter selects usage records and aggregates them into a quantity. A later catalogue version must keep every meter,
-/// and can change only its `round` field.
+/// A meter selects usage records and aggregates them into a quantity. A later catalogue version must keep every meter.
+/// It can change `round`. From a cycle that has no usage yet, it can also add `attributes` or set a finer `bucket`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -239,7 +239,7 @@ pub enum Aggregation {
     /// of an id gets the id `<producer>/<sequence number>`. When usage is pooled, for example across accounts, the
     /// latest quantities are added up. The meter rejects corrections.
     Latest,
-    /// The exact number of distinct values, such as numeric user ids, in the `quantity` field of the usage records. The
+    /// The exact number of distinct values, such as user ids, in the `quantity` field of the usage records. The
     /// meter must set `of: quantity`. When usage is pooled, for example across accounts, each value is counted once for
     /// the whole pool.
     Unique,
@@ -260,10 +260,9 @@ pub enum Aggregation {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CountedOf {
-    /// The meter aggregates each usage record's `quantity`. A `unique` meter treats the quantity as a numeric id, such
-    /// as a user id, and counts the distinct ids. On a `unique` meter, a correction cancels one record with the same
-    /// numeric id. For example, if user 42 appears in two records, that user is counted until both records are
-    /// cancelled.
+    /// The meter aggregates each usage record's `quantity`. A `unique` meter treats the quantity as an id, such as `42`
+    /// or `usr_8f3a`, and counts the distinct ids. On a `unique` meter, a correction cancels one record with the same
+    /// value. For example, if user 42 appears in two records, that user is counted until both records are cancelled.
     Quantity,
     /// The amount of money in the record's `amount` field, which every record must then have. The record's quantity is
     /// ignored. Only for `sum` meters.

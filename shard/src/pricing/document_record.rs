@@ -70,6 +70,11 @@ impl EachRecord {
         size.map_or(time, |size| Some((size as u16) << TIME_BITS | time.unwrap_or(0)))
     }
 
+    /// The bucket of the same size at another day or hour.
+    pub(crate) fn with_time(bucket: u16, time: u16) -> u16 {
+        (bucket >> TIME_BITS << TIME_BITS) | time
+    }
+
     /// The size and the day or hour of a bucket; `None` where the meter has no sizes.
     pub fn size_of(&self, bucket: Option<u16>) -> Option<(&Arc<str>, u16)> {
         let (size, _) = self.sizes.get(usize::from(bucket? >> TIME_BITS))?;

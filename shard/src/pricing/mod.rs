@@ -26,6 +26,7 @@ pub mod fee;
 mod fingerprint;
 pub mod hours;
 pub mod limits;
+pub mod meter_versions;
 pub mod order;
 mod overlap;
 pub mod pool;

@@ -30,7 +30,9 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.top.key("meters").index(second),
                         format!("meters {} and {} (meters[{first}]) can match the same record", one.id, other.id),
-                        "narrow the `operation` or `region` of one meter, so that each record matches only one meter",
+                        "narrow the `operation` or `region` of one meter, so that each record matches only one meter. If \
+                         one is already in use, give the other another `usage_type`, or remove the other and add its \
+                         attributes to the one in use",
                     );
                 }
             });

@@ -30,6 +30,16 @@ pub fn parts(
     (bucket, calendar): (Bucket, &Calendar),
     moves: &[Timestamp],
 ) -> Result<Vec<Part>, Refusal> {
+    parts_by_bucket(quantity, time, (&|_| bucket, calendar), moves)
+}
+
+/// The same as [`parts`], for a meter whose bucket depends on the local time.
+pub(crate) fn parts_by_bucket(
+    quantity: i128,
+    time: &Period,
+    (bucket_at, calendar): (&dyn Fn(Timestamp) -> Bucket, &Calendar),
+    moves: &[Timestamp],
+) -> Result<Vec<Part>, Refusal> {
     let Period { from, until } = *time;
     let length = i128::from(until.0) - i128::from(from.0);
     if length > i128::from(SPREAD_TIME_MAX) {
@@ -46,7 +56,7 @@ pub fn parts(
     let mut at = from;
     loop {
         let local = calendar.local(at);
-        let end = match bucket {
+        let end = match bucket_at(local) {
             Bucket::Month => calendar.period(calendar.cycle_of(local)).until,
             Bucket::Day => end_of(local, DAY),
             Bucket::Hour => end_of(local, HOUR),

@@ -6,6 +6,7 @@ use super::catalogue::{Catalogue, Meter, meter_scale};
 use super::compile_record::each_record_of;
 use super::document::{CatalogueDocument, CountedOf, MeterDocument, Spread};
 use super::document_record::SIZE;
+use super::meter_versions::DECLARE_ANOTHER;
 use crate::base::hash::Hash;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::time::{CycleId, HOUR, Timestamp};
@@ -55,7 +56,7 @@ impl Catalogue {
         self.plans().map(|plan| (plan.name.as_str(), plan.effective, plan.hash)).collect()
     }
 
-    /// What of a later version contradicts this one: a declared meter stays as it is, and so does the currency.
+    /// Finds the changes to currency, meters, fees and plans that a later version must not make.
     pub fn check_successor(&self, next: &CatalogueDocument) -> Vec<Problem> {
         let mut problems = Problems::default();
         let top = DocumentPath::top();
@@ -77,12 +78,12 @@ impl Catalogue {
                      customers must have the same meters",
                     meter.id
                 ),
-                "add the meter in two steps: first apply a catalogue version that has the meter but no SKU for it \
-                 and no `not_for`, then apply this version",
+                "remove the meter from this version, and add it in a version without `not_for`, from a cycle that no \
+                 customer has closed",
             );
         }
 
-        // Counters outlive versions, so every meter must stay unchanged.
+        // Counters outlive versions, so a meter can only be refined.
         let mut left: BTreeMap<&str, &Meter> = self.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
         for (index, after) in next.meters.iter().enumerate() {
             let Some(before) = left.remove(after.id.as_str()) else { continue };
@@ -93,11 +94,7 @@ impl Catalogue {
             attributes.sort();
             if before.each_record != each_record {
                 let message = format!("this version changes the `each_record` rules of meter {}", before.id);
-                problems.error(
-                    &path.key("each_record"),
-                    message,
-                    "a meter cannot be changed, so declare a new meter with another id",
-                );
+                problems.error(&path.key("each_record"), message, DECLARE_ANOTHER);
             }
             let scale = meter_scale(after);
             let fields = [
@@ -116,14 +113,25 @@ impl Catalogue {
                 ("attributes", before.attributes.join(", "), attributes.join(", ")),
             ];
             for (field, was, is) in fields {
-                if was != is {
+                let is_refinement = field == "bucket" && before.may_have_bucket(after.bucket)
+                    || field == "attributes" && before.may_have_attributes(&attributes);
+                let help = if is_refinement {
+                    "all customers must have the same meters, so change the meter in a version without `not_for`, \
+                     from a cycle that no customer has closed"
+                } else if field == "attributes" && before.level.carry {
+                    "a gauge with `carry: true` keeps its attributes; keep this meter and add one with another `id` \
+                     and `usage_type`"
+                } else {
+                    DECLARE_ANOTHER
+                };
+                if was != is && !(is_refinement && next.not_for.is_empty()) {
                     problems.error(
                         &path.key(field),
                         format!(
                             "meter {} has `{field}` set to '{was}', but this version changes it to '{is}'",
                             before.id
                         ),
-                        "a meter cannot be changed, so declare a new meter with another id",
+                        help,
                     );
                 }
             }
@@ -132,7 +140,8 @@ impl Catalogue {
             problems.error(
                 &top.key("meters"),
                 format!("meter {id} is missing from this version"),
-                "keep the meter, because its usage may still be billed; to stop charging for it, remove only its SKUs",
+                "keep the meter, because its usage may still be billed; to stop charging for it, remove only its SKUs. \
+                 To give it an attribute or a finer `bucket`, change it under the same `id`",
             );
         }
 

@@ -306,7 +306,7 @@ impl Meters {
             None => Ok(()),
             Some(name) => Err(format!(
                 "the attribute `{name}` is needed to distinguish this product from others, but the existing meter {id} \
-                 does not record it. A meter from the previous catalogue version cannot be changed"
+                 does not record it. Add it to the meter's `attributes` in the previous catalogue's file, and import again"
             )),
         }
     }

@@ -53,7 +53,7 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
 
         // Only what is on the page is put into words: a customer may have a million counters.
         let all = wanted.flat_map(|line| {
-            let meter = meter_of(&view, &root, line);
+            let meter = view.meter_row(&root, &line.meter);
             counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
         });
         let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
@@ -107,7 +107,7 @@ pub(in crate::api) fn of_plain(
         put_back(&mut lines, on_time, &catalogue, false);
         put_back(&mut lines, late, &catalogue, true);
     }
-    let out = |line| counters_out(line, meter_of(view, &plain.name, line), cycle, root.calendar());
+    let out = |line| counters_out(line, view.meter_row(&plain.name, &line.meter), cycle, root.calendar());
     Some(lines.iter().flat_map(out).collect())
 }
 
@@ -212,12 +212,6 @@ fn put_back(lines: &mut Vec<UsageLine>, counters: Vec<FoldCounter>, catalogue: &
     lines.sort_by(|one, other| (&one.series, one.bucket).cmp(&(&other.series, other.bucket)));
 }
 
-/// What the meter of a line counts by.
-fn meter_of<'v>(view: &'v View, root: &AccountId, line: &UsageLine) -> Option<&'v MeterRow> {
-    let meters = view.slot(slot_of(root.as_str())).map(|slot| slot.meters.iter()).into_iter().flatten();
-    meters.into_iter().find(|meter| meter.id == line.meter)
-}
-
 fn counters_out(
     line: &UsageLine,
     meter: Option<&MeterRow>,
@@ -225,7 +219,8 @@ fn counters_out(
     calendar: &Calendar,
 ) -> impl Iterator<Item = UsageCounter> + use<> {
     let line = &*with_its_size(line, meter.and_then(|meter| meter.each_record.as_deref()));
-    let start = bucket_start(calendar, cycle, line.bucket, meter.map_or(Bucket::Month, |meter| meter.bucket));
+    let kind = meter.map_or(Bucket::Month, |meter| meter.bucket_in(cycle.ordinal()));
+    let start = bucket_start(calendar, cycle, line.bucket, kind);
     let on_time = (line.records > 0).then(|| counter(line, start, line.value, line.records, false));
     let late = (line.late_records > 0).then(|| counter(line, start, line.late_value, line.late_records, true));
     on_time.into_iter().chain(late)

@@ -66,16 +66,21 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
     let hierarchy = read.view.hierarchy(&root)?;
     let meter = meter_of(context, &read.view, &hierarchy, &request.meter).await?;
     let bounds = bounds_of(&request, &hierarchy.calendar, caller::now(context))?;
-    check_buckets(&meter, &hierarchy.calendar, &bounds)?;
+    let row = read.view.meter_row(&root, &meter.id);
+    let bucket_in = |cycle: CycleId| row.map_or(meter.bucket, |row| row.bucket_in(cycle.ordinal()));
+    for bound in &bounds {
+        check_bound(&meter, bucket_in(hierarchy.calendar.cycle_at(instant(bound))), &hierarchy.calendar, bound)?;
+    }
     let (group_by, filters) = dimensions_of(&request, &meter)?;
-    let query = Arc::new(Query { meter, hierarchy, bounds, group_by, filters });
+    let query = Arc::new(Query { meter: meter.clone(), hierarchy, bounds, group_by, filters });
 
     let (first, last) = (instant(&query.bounds[0]), instant(&query.bounds[query.bounds.len() - 1]));
     let mut sums = Sums::new();
     let [first, last] = [first, Timestamp(last.0 - 1)].map(|at| query.hierarchy.calendar.cycle_at(at).ordinal());
     for cycle in (first..=last).filter_map(CycleId::from_ordinal) {
-        let own = query.clone();
-        sums = with_lines(context, &read.view, root.clone(), cycle, move |lines| own.add(sums, cycle, &lines)).await?;
+        let (own, bucket) = (query.clone(), bucket_in(cycle));
+        let add = move |lines: Vec<UsageLine>| own.add(sums, cycle, bucket, &lines);
+        sums = with_lines(context, &read.view, root.clone(), cycle, add).await?;
         if sums.len() * (query.bounds.len() - 1) > ROWS_MAX {
             return Err(ApiError::invalid(format!(
                 "the result has more than {ROWS_MAX} rows; request fewer groups or time windows"
@@ -92,11 +97,11 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
 }
 
 impl Query {
-    fn add(&self, mut sums: Sums, cycle: CycleId, lines: &[UsageLine]) -> Sums {
+    fn add(&self, mut sums: Sums, cycle: CycleId, bucket: Bucket, lines: &[UsageLine]) -> Sums {
         let time = instant(&self.bounds[0]).0..instant(&self.bounds[self.bounds.len() - 1]).0;
         for line in lines.iter().filter(|line| line.meter == self.meter.id) {
             let line = &*with_its_size(line, self.meter.each_record.as_deref());
-            let start = bucket_start(&self.hierarchy.calendar, cycle, line.bucket, self.meter.bucket).0;
+            let start = bucket_start(&self.hierarchy.calendar, cycle, line.bucket, bucket).0;
             let is_wanted =
                 |(name, values): (&String, &Vec<String>)| values.contains(&self.dimension(name, line, cycle));
             if !time.contains(&start) || !self.filters.iter().all(is_wanted) {
@@ -227,19 +232,19 @@ fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -
     Ok(bounds)
 }
 
-fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result<(), ApiError> {
-    let name = match meter.bucket {
+/// A window must not cut a bucket. `bucket` is that of the meter's version at `bound`.
+fn check_bound(meter: &Meter, bucket: Bucket, calendar: &Calendar, bound: &Zoned) -> Result<(), ApiError> {
+    let name = match bucket {
         Bucket::Month => "month",
         Bucket::Day => "day",
         Bucket::Hour => "hour",
         Bucket::FiveMinutes => "five-minute",
     };
-    let begins_one = |at: Timestamp| {
-        let at = calendar.local(at);
-        meter.bucket.length().map_or(at == calendar.start(calendar.cycle_of(at)), |length| at.0 % length == 0)
-    };
-    let Some(within) = bounds.iter().find(|bound| !begins_one(instant(bound))) else { return Ok(()) };
-    let (id, at, zone) = (&meter.id, text(within), calendar.zone().unwrap_or("UTC"));
+    let at = calendar.local(instant(bound));
+    if bucket.length().map_or(at == calendar.start(calendar.cycle_of(at)), |length| at.0 % length == 0) {
+        return Ok(());
+    }
+    let (id, at, zone) = (&meter.id, text(bound), calendar.zone().unwrap_or("UTC"));
     Err(ApiError::window_too_fine(format!(
         "meter {id} stores usage in {name} buckets (time zone {zone}), and the window boundary {at} falls inside a \
          bucket; request time windows that start and end on bucket boundaries, or use a meter with a finer `bucket`"

@@ -13,6 +13,7 @@ use reckoner_client::task;
 use reckoner_shard::base::id::{CatalogueName, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::{CatalogueVersion, Command, CommandOutcome};
+use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::SlotRange;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -217,11 +218,14 @@ async fn activate(
         });
         let commands: Vec<Command> = activate.collect();
 
-        // A new shard rejects a backdated version until it has switched to machine version 2. Later versions must wait.
-        let has_backdated = !versions.is_sorted_by_key(|known| known.effective);
-        for part in commands.chunks(if has_backdated { 1 } else { usize::MAX }) {
+        // A new shard rejects a backdated version or a meter change until it has switched to machine version 2. Later
+        // versions must wait.
+        let [first, last] = [versions.first(), versions.last()].map(|own| context.catalogues.catalogue(&own?.hash));
+        let changes_meters = first.zip(last).is_none_or(|(first, last)| !first.changed_meters(&last).is_empty());
+        let needs_upgrade = changes_meters || !versions.is_sorted_by_key(|known| known.effective);
+        for part in commands.chunks(if needs_upgrade { 1 } else { usize::MAX }) {
             refused(shard_client::execute(context, shard, part).await?.0).map_err(|refusal| match refusal.reason {
-                Reason::EffectiveTooEarly if has_backdated => ApiError::unavailable(refusal.detail),
+                Reason::EffectiveTooEarly if needs_upgrade => ApiError::unavailable(refusal.detail),
                 _ => ApiError::Refused(refusal),
             })?;
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::roots::Root;
 use crate::base::hash::Hash;
-use crate::base::id::CatalogueName;
+use crate::base::id::{CatalogueName, MeterId};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
@@ -14,6 +14,7 @@ use crate::machine::state::{
     CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
 };
 use crate::pricing::catalogue::{Catalogue, Meter};
+use crate::pricing::meter_versions::DECLARE_ANOTHER;
 use crate::pricing::order::{DEFAULT_ORDER, bits_of};
 
 /// How long a version is held at most, in nanoseconds: whoever asked may be gone for good.
@@ -36,6 +37,10 @@ impl State {
         }
         let catalogue = self.check_successor(name, &version)?;
         self.lower_ceilings(name, &catalogue);
+        let newest = self.catalogues.get(name).and_then(|known| self.compiled.get(&known.last()?.hash));
+        if let Some(before) = newest.cloned() {
+            self.change_meters(&before, &catalogue);
+        }
         self.retry_unbillable(|row| row.hierarchy.catalogue == *name);
         effects.push(Effect::CatalogueActivated { name: name.clone(), version: version.version, hash: version.hash });
         Arc::make_mut(&mut self.pending).remove(&version.hash);
@@ -51,6 +56,7 @@ impl State {
         name: &CatalogueName,
         version: CatalogueVersion,
         stages: u32,
+        changed_meters: &[MeterId],
     ) -> Result<Done, Refusal> {
         let newest = self.catalogues.get(name).and_then(|known| known.last());
         let (stamp, hash, effective) = (self.stamp, version.hash, version.effective);
@@ -59,6 +65,8 @@ impl State {
         {
             return Ok(Done::Unchanged);
         }
+        // This check comes first, so that its cycle is not named after an earlier one that it would reject.
+        self.check_meters_unused(name, changed_meters, effective)?;
         self.check_possible(name, &version, stages)?;
         let pending = Arc::make_mut(&mut self.pending);
         pending.retain(|_, pending| stamp < pending.until);
@@ -86,6 +94,10 @@ impl State {
         if let Some(last) = self.catalogues.get(name).and_then(|known| known.last()) {
             let before = self.compiled.get(&last.hash).expect("every version in use was loaded");
             check_meters(before, &catalogue)?;
+            if self.machine == FIRST_MACHINE && !before.changed_meters(&catalogue).is_empty() {
+                let detail = "changing a meter needs every node to run this release; finish the upgrade first";
+                return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+            }
         }
         Ok(catalogue)
     }
@@ -272,7 +284,7 @@ fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Cata
     Ok(())
 }
 
-/// A declared meter stays, as it is: counters outlive versions.
+/// Counters outlive versions, so a declared meter stays and can only be refined.
 fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
 
@@ -304,6 +316,10 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
         ));
     }
 
+    if let Some(meter) = before.changed_meters(next).first().filter(|_| !next.not_for.is_empty()) {
+        return conflict(format!("meter {meter} cannot change in a version that excludes customers; remove `not_for`"));
+    }
+
     // Existing counters must keep their meaning.
     let after: BTreeMap<&str, _> = next.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
     for meter in before.meters() {
@@ -318,16 +334,14 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
             && meter.usage_type == same.usage_type
             && meter.operation.as_str() == same.operation.as_str()
             && meter.region.as_str() == same.region.as_str()
-            && meter.attributes == same.attributes
-            && (meter.aggregation, meter.scale, meter.bucket) == (same.aggregation, same.scale, same.bucket)
+            && meter.may_have_attributes(&same.attributes)
+            && meter.may_have_bucket(same.bucket)
+            && (meter.aggregation, meter.scale) == (same.aggregation, same.scale)
             && (meter.level, meter.of_amount, meter.keeps_records) == (same.level, same.of_amount, same.keeps_records)
             && (meter.spreads, meter.is_signed, &meter.each_record)
                 == (same.spreads, same.is_signed, &same.each_record);
         if !is_same {
-            return conflict(format!(
-                "meter {} differs from the previous version; a meter cannot be changed, so declare a new meter instead",
-                meter.id
-            ));
+            return conflict(format!("meter {} differs from the previous version; {DECLARE_ANOTHER}", meter.id));
         }
     }
     Ok(())

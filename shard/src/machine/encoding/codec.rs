@@ -177,13 +177,14 @@ fn to_wire(command: &Command) -> wire::Command {
             let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
             Kind::ActivateCatalogue(version_to_wire(name, &version))
         }
-        Command::HoldCatalogue { name, hash, effective, stages, not_for, holds } => {
+        Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds } => {
             Kind::HoldCatalogue(wire::HoldCatalogue {
                 not_for: not_for.iter().map(ToString::to_string).collect(),
                 name: name.to_string(),
                 hash: hash.to_vec(),
                 effective: effective.ordinal(),
                 stages: *stages,
+                changed_meters: changed_meters.iter().map(ToString::to_string).collect(),
                 holds: *holds,
             })
         }
@@ -298,6 +299,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             effective: cycle(hold.effective)?,
             stages: hold.stages,
             not_for: hold.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?,
+            changed_meters: hold.changed_meters.iter().map(|id| id.parse().map_err(text)).collect::<Result<_, _>>()?,
             holds: hold.holds,
         },
 

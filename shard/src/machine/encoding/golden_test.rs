@@ -96,6 +96,7 @@ fn history() -> Vec<TestShard> {
         effective,
         stages: u32::MAX,
         not_for: Arc::default(),
+        changed_meters: Vec::new(),
         holds: true,
     });
 

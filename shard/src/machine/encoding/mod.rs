@@ -9,6 +9,7 @@ pub mod wire;
 pub(super) mod wire_carried;
 pub mod wire_causes;
 pub(super) mod wire_ids;
+pub mod wire_meters;
 pub(super) mod wire_moves;
 pub mod wire_pages;
 pub mod wire_plain;

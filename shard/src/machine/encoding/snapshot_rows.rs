@@ -5,6 +5,7 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
+use super::wire_meters::{bucket_from_wire, bucket_to_wire, change_from_wire, change_to_wire};
 use super::wire_state;
 use super::wire_values::{
     account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
@@ -20,7 +21,7 @@ use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::plain::plain_extras::OwnDocuments;
 use crate::machine::state::{AutomaticBills, ContractVersion, MeterRow, RootRow};
 use crate::pricing::aggregation::AGGREGATIONS;
-use crate::pricing::document::{Bucket, LevelDocument, LevelRecords, LevelWeigh};
+use crate::pricing::document::{LevelDocument, LevelRecords, LevelWeigh};
 use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::SideCell;
 use crate::usage::deduplication::Producer;
@@ -121,12 +122,8 @@ pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
         catalogue: meter.catalogue.into(),
         id: meter.id.to_string(),
         scale: meter.scale,
-        bucket: match meter.bucket {
-            Bucket::Month => 0,
-            Bucket::Day => 1,
-            Bucket::Hour => 2,
-            Bucket::FiveMinutes => 3,
-        },
+        bucket: bucket_to_wire(meter.bucket),
+        changes: meter.changes.iter().map(change_to_wire).collect(),
         aggregation: meter.aggregation as u32,
         since: meter.since,
         ceiling: meter.ceiling.to_le_bytes().to_vec(),
@@ -151,13 +148,8 @@ pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, Str
         scale: Some(meter.scale)
             .filter(|scale| *scale <= crate::base::money::SCALE)
             .ok_or("a meter has more than 12 decimal places")?,
-        bucket: match meter.bucket {
-            0 => Bucket::Month,
-            1 => Bucket::Day,
-            2 => Bucket::Hour,
-            3 => Bucket::FiveMinutes,
-            bucket => return Err(format!("a meter has the unknown bucket type {bucket}")),
-        },
+        bucket: bucket_from_wire(meter.bucket)?,
+        changes: meter.changes.iter().map(change_from_wire).collect::<Result<_, _>>()?,
         aggregation: match AGGREGATIONS.get(meter.aggregation as usize) {
             Some(rules) => rules.aggregation,
             None => return Err(format!("a meter has the unknown aggregation {}", meter.aggregation)),

@@ -45,6 +45,8 @@ pub struct HoldCatalogue {
     pub holds: bool,
     #[prost(string, repeated, tag = "6")]
     pub not_for: Vec<String>,
+    #[prost(string, repeated, tag = "60")]
+    pub changed_meters: Vec<String>,
 }
 
 /// A catalogue version that is about to come into force.

@@ -241,6 +241,8 @@ pub struct Meter {
     pub each_record: Vec<Vec<u8>>,
     #[prost(string, repeated, tag = "11")]
     pub sizes: Vec<String>,
+    #[prost(message, repeated, tag = "60")]
+    pub changes: Vec<super::wire_meters::MeterChange>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -106,6 +106,16 @@ impl RunContext<'_> {
         let contract = row.contract_at(cycle);
         run.inputs.contract = contract.map(|own| (own.version, own.hash));
         if let Some(latest) = latest {
+            let [billed, newest] = [&run.inputs.catalogue_hash, &latest.hash].map(|hash| self.blobs.catalogue(hash));
+            if let Some(meter) =
+                billed.zip(newest).and_then(|(own, other)| own.meter_with_other_bucket(&other).cloned())
+            {
+                let detail = format!(
+                    "the latest catalogue cannot rate {cycle}, because meter {meter} had a coarser `bucket` then; void \
+                     the bill without asking for the latest catalogue, and correct its prices in the contract"
+                );
+                return Err(Refusal::new(Reason::InvalidValue, detail));
+            }
             (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
         }
         let offered = self.blobs.catalogue(&run.inputs.catalogue_hash).map(|own| bits_of(&own.stages));

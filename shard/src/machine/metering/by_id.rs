@@ -1,9 +1,10 @@
 //! Counts the records of a segment that are identified by ids: recognises duplicates and remembers new ids.
 
+use super::early_attributes::series_hash_in_cycle;
 use super::id_store::{IdStore, too_old};
 use super::ingest::SegmentCounter;
 use super::read_ahead::RECORDS_AHEAD;
-use super::record::{Record, RecordName};
+use super::record::{Record, RecordName, id_reused};
 use super::target::Target;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{HOUR, Timestamp};
@@ -50,16 +51,13 @@ impl SegmentCounter<'_> {
 
         // A known id is a duplicate only if series and content match too.
         let customer = target.root(data);
-        let (series, content) = (target.series_hash(data) as u32, record.content_hash());
+        let (series, content) = (series_hash_in_cycle(data, record, &target) as u32, record.content_hash());
         let key = key_of(producer, customer, id);
         if let Some(known) = store.find(self.live, owner, key) {
             if (known.series, known.content) == (series, content) {
                 return Ok(Verdict::Duplicate);
             }
-            let detail = "a record with this id but different content was already counted and cannot be replaced; send \
-                          the difference as a new record with a new id, and set `corrects` to the original id (for \
-                          example, send 2 to change 10 to 12)";
-            return Err(Refusal::new(Reason::IdReused, detail));
+            return Err(id_reused(&data.meters[usize::from(target.meter)]));
         }
         store.check_new(self.live, owner, (producer, key, record.start))?;
 

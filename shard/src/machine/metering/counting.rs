@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::early_attributes::{definition_of, dimensions_in_cycle};
 use super::record::{Record, check_kind, note};
 use super::target::Target;
 use super::window::Window;
@@ -19,10 +20,11 @@ use crate::machine::moves::level_transfer::Level;
 use crate::machine::state::{LiveSlot, MeterRow, SlotData};
 use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
-use crate::pricing::spread::parts;
+use crate::pricing::spread::parts_by_bucket;
 use crate::usage::counter::{BUCKET_CELLS_MAX, CYCLES_AHEAD_MAX, LATE_CELLS_MAX, SideKey, add, lane_of, raise};
 use crate::usage::observation::{Join, ObservationKey};
 use crate::usage::record::check_times;
+use crate::usage::series::{Dimensions, dimensions_hash};
 
 /// What became of a counted record.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +41,9 @@ pub(super) struct CountResult {
 pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -> Result<CountResult, Refusal> {
     check_times(record.start, record.end)?;
     let target = record.owner(live)?;
+    if let Some(dimensions) = dimensions_in_cycle(&live.data, record, &target) {
+        return count_under(live, record, &dimensions, window);
+    }
     let own = &live.data.meters[usize::from(record.target.meter)];
     if let Some(end) = record.end.filter(|end| own.spreads && *end > record.start) {
         return count_spread(live, record, end, window);
@@ -64,7 +69,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -
         Aggregation::TimeWeighted if meter.level.records != LevelRecords::Level => record.quantity,
         Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
-    let bucket = bucket_of(meter.bucket, local.start, calendar);
+    let bucket = bucket_of(meter.bucket_in(ordinal), local.start, calendar);
     let (quantity, bucket) = match &meter.each_record {
         Some(rules) => (rules.counted(quantity), rules.bucket(counted, bucket)),
         None => (quantity, bucket),
@@ -130,6 +135,21 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -
     }
     let series = if target.member == record.target.member { number } else { record.target.number.unwrap_or(u32::MAX) };
     Ok(CountResult { late, series, cycle: ordinal.max(record.cycle) })
+}
+
+/// Counts a record under other dimensions than it was sent with. The sender does not learn that series' number,
+/// because it would use the number for later cycles too.
+#[cold]
+fn count_under(
+    live: &mut LiveSlot,
+    record: &Record<'_>,
+    dimensions: &Dimensions,
+    window: &Window,
+) -> Result<CountResult, Refusal> {
+    let definition = definition_of(dimensions);
+    let target = Target { metric: None, number: None, hash: dimensions_hash(&definition), ..record.target };
+    let counted = count(live, &Record { target, definition: Some(&definition), ..*record }, window)?;
+    Ok(CountResult { series: record.target.number.unwrap_or(u32::MAX), ..counted })
 }
 
 /// Which counter of a series.
@@ -271,7 +291,8 @@ fn count_spread(
     let time = Period { from: record.start, until: end };
     let mut shares: BTreeMap<(u32, CounterAddress), Share> = BTreeMap::new();
     let calendar = live.data.roots[record.owner(live)?.root(&live.data)].calendar();
-    for part in parts(counted, &time, (meter.bucket, calendar), &moves(live, &record.target))? {
+    let bucket_at = |local| meter.bucket_at(local, calendar);
+    for part in parts_by_bucket(counted, &time, (&bucket_at, calendar), &moves(live, &record.target))? {
         let target = record.target.at(live, record.definition, part.at);
         let target = target.map_err(|refusal| match refusal.reason {
             Reason::UnknownAccount if part.at > record.start => {
@@ -289,8 +310,8 @@ fn count_spread(
         let cycle = root.calendar().cycle_of(local);
         let late = is_late(root, cycle.ordinal(), part.at, window.running)?;
         check_since(&meter, cycle.ordinal())?;
-        let address =
-            CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, local, root.calendar()), late };
+        let bucket = bucket_of(meter.bucket_in(cycle.ordinal()), local, root.calendar());
+        let address = CounterAddress { cycle: cycle.ordinal(), bucket, late };
         let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0 });
         // Parts of one record, which fits.
         share.quantity += part.quantity;

@@ -461,7 +461,9 @@ impl<'a> SegmentCounter<'a> {
         let meter = &data.meters[meta.meter()];
         let ahead = ordinal.wrapping_sub(self.live.opens[meta.root()]);
         let counts = ahead <= 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running;
-        if !counts || meta.checked() || !meter.is_plain() || ordinal < meter.since || quantity < 0 {
+        let is_plain =
+            if meter.changes.is_empty() { meter.is_plain() } else { meter.is_plain_in(ordinal, &data.series, series) };
+        if !counts || meta.checked() || !is_plain || ordinal < meter.since || quantity < 0 {
             return false;
         }
         let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {

@@ -3,11 +3,13 @@
 mod by_id;
 pub(super) mod compact;
 mod counting;
+mod early_attributes;
 pub mod epochs;
 mod first_use;
 mod id_memory;
 mod id_store;
 pub mod ingest;
+mod meter_history;
 pub mod producers;
 mod read_ahead;
 mod record;
@@ -17,6 +19,8 @@ mod window;
 
 #[cfg(test)]
 mod deduplication_test;
+#[cfg(test)]
+mod meter_history_test;
 #[cfg(test)]
 pub(super) mod observation_test;
 #[cfg(test)]

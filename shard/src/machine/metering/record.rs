@@ -4,10 +4,10 @@
 use super::target::Target;
 use super::window::Window;
 use crate::base::calendar::Calendar;
-use crate::base::refusal::Refusal;
+use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::machine::state::{LiveSlot, MeterRow};
-use crate::pricing::catalogue::check_correction;
+use crate::pricing::aggregation::{LOWER_THE_BILL, check_correction, why_no_corrections};
 use crate::pricing::document::{Aggregation, LevelRecords};
 use crate::usage::counter::add;
 use crate::usage::observation::{Join, Observation, addition_key};
@@ -127,7 +127,31 @@ impl<'a> Record<'a> {
 pub(super) fn check_kind(meter: &MeterRow, quantity: i128, corrects: bool) -> Result<(), Refusal> {
     check_correction(meter.aggregation, meter.keeps_records, meter.id.as_str(), corrects)?;
     let changes = meter.aggregation == Aggregation::TimeWeighted && meter.level.records == LevelRecords::Change;
-    if changes || meter.is_signed { Ok(()) } else { check_sign(quantity, corrects) }
+    if quantity >= 0 || changes || meter.is_signed {
+        return Ok(());
+    }
+    let Some(why) = why_no_corrections(meter.aggregation, meter.keeps_records, meter.id.as_str()) else {
+        return check_sign(quantity, corrects);
+    };
+    let detail = format!("quantity is below zero, and {why}; send a quantity of zero or more, or {LOWER_THE_BILL}");
+    Err(Refusal::new(Reason::NegativeQuantity, detail))
+}
+
+/// The rejection of a record whose id was counted with other content.
+pub(super) fn id_reused(meter: &MeterRow) -> Refusal {
+    let advice = match why_no_corrections(meter.aggregation, meter.keeps_records, meter.id.as_str()) {
+        Some(_) => &format!("send further usage with a new id, or {LOWER_THE_BILL}"),
+        None if meter.aggregation == Aggregation::Unique => {
+            "send the new value with a new id; to cancel the old value, send it with another new id and set `corrects` \
+             to the original id"
+        }
+        None => {
+            "send the difference as a new record with a new id, and set `corrects` to the original id (for example, \
+             send 2 to change 10 to 12)"
+        }
+    };
+    let problem = "a record with this id but different content was already counted and cannot be replaced";
+    Refusal::new(Reason::IdReused, format!("{problem}; {advice}"))
 }
 
 /// What a record leaves beside a sum: what it is of, the entry, and how it joins others.

@@ -259,11 +259,13 @@ fn meter_number(
         let compiled = compiled(version);
         compiled.meter_by_id(meter.id.as_str()).map(|index| compiled.meter(index).ceiling)
     });
+    let change = |pair: &[CatalogueVersion]| compiled(&pair[0]).meter_change(compiled(&pair[1]), &meter.id);
     let row = MeterRow {
         catalogue,
         id: meter.id.clone(),
         scale: meter.scale,
         bucket: meter.bucket,
+        changes: versions.windows(2).filter_map(change).collect(),
         aggregation: meter.aggregation,
         level: meter.level,
         of_amount: meter.of_amount,

@@ -1,0 +1,56 @@
+//! Drops the attributes that a record brings before its meter has them. Producers can then be updated ahead of a meter
+//! version, and earlier cycles keep their series: a gauge or a maximum that was split in two would be billed twice.
+
+use super::meter_history::ordinal_at;
+use super::record::Record;
+use super::target::Target;
+use crate::base::time::Timestamp;
+use crate::machine::state::SlotData;
+use crate::usage::segment::Definition;
+use crate::usage::series::{Dimensions, dimensions_hash, series_hash};
+
+/// The dimensions under which a record counts in its cycle, or `None` if those are the ones that it was sent with.
+#[inline]
+pub(super) fn dimensions_in_cycle(data: &SlotData, record: &Record<'_>, owner: &Target) -> Option<Dimensions> {
+    if data.meters[usize::from(owner.meter)].changes.is_empty() { None } else { reduced(data, record, owner) }
+}
+
+/// The hash of the series that a record counts in. A resent record is a duplicate with or without early attributes.
+#[inline]
+pub(super) fn series_hash_in_cycle(data: &SlotData, record: &Record<'_>, owner: &Target) -> u64 {
+    let Some(dimensions) = dimensions_in_cycle(data, record, owner) else { return owner.series_hash(data) };
+    let account = &data.series.members[owner.member as usize].account;
+    series_hash(account.as_str(), dimensions_hash(&definition_of(&dimensions)))
+}
+
+/// Dimensions in the form that the series table looks up. It ignores the account and the scale.
+pub(super) fn definition_of(dimensions: &Dimensions) -> Definition<'_> {
+    let Dimensions { service, usage_type, operation, region, attributes } = dimensions;
+    let attributes = attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    Definition { scale: 0, account: "", service, usage_type, operation, region, attributes }
+}
+
+fn reduced(data: &SlotData, record: &Record<'_>, owner: &Target) -> Option<Dimensions> {
+    let meter = &data.meters[usize::from(owner.meter)];
+
+    // A record that is spread into the new version's cycle needs its attributes there. Splitting a sum is harmless.
+    let end = record.end.filter(|end| meter.spreads && *end > record.start);
+    let last = end.map_or(record.start, |end| Timestamp(end.0 - 1));
+    let calendar = data.roots[owner.root(data)].calendar();
+    let local = calendar.local(last.clamp(Timestamp::FIRST, Timestamp::END));
+    let cycle = ordinal_at(local, calendar);
+    meter.changes_after(cycle).next()?;
+
+    let sent = match record.definition {
+        Some(definition) => definition,
+        None => &definition_of(&data.series.metrics[owner.metric? as usize].dimensions),
+    };
+    let kept = || sent.attributes.iter().filter(|(name, _)| !meter.gains_after(cycle, name));
+    (kept().count() < sent.attributes.len()).then(|| Dimensions {
+        service: sent.service.to_owned(),
+        usage_type: sent.usage_type.to_owned(),
+        operation: sent.operation.to_owned(),
+        region: sent.region.to_owned(),
+        attributes: kept().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+    })
+}

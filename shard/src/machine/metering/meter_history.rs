@@ -1,0 +1,153 @@
+//! Keeps the versions of a slot's meters, so that each cycle is counted as its own catalogue version defines it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::base::calendar::Calendar;
+use crate::base::id::{AccountId, CatalogueName, MeterId};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::cycle::newest_counting;
+use crate::machine::query::View;
+use crate::machine::state::{MeterRow, SlotData, State};
+use crate::placement::slot_of;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::document::Bucket;
+use crate::pricing::document_record::EachRecord;
+use crate::pricing::meter_versions::MeterChange;
+use crate::usage::counter::{SideKey, lane_of};
+use crate::usage::series::SeriesTable;
+
+impl MeterRow {
+    /// The bucket in the cycle of an ordinal.
+    #[inline]
+    pub fn bucket_in(&self, cycle: u32) -> Bucket {
+        self.changes_after(cycle).next().map_or(self.bucket, |change| change.bucket_before)
+    }
+
+    /// The bucket at a customer's local time.
+    pub fn bucket_at(&self, local: Timestamp, calendar: &Calendar) -> Bucket {
+        if self.changes.is_empty() { self.bucket } else { self.bucket_in(ordinal_at(local, calendar)) }
+    }
+
+    pub(super) fn changes_after(&self, cycle: u32) -> impl Iterator<Item = &MeterChange> {
+        self.changes.iter().filter(move |change| cycle < change.since)
+    }
+
+    /// Whether the meter has an attribute only from a later cycle.
+    pub(super) fn gains_after(&self, cycle: u32, attribute: &str) -> bool {
+        self.changes_after(cycle).flat_map(|change| &change.added_attributes).any(|name| **name == *attribute)
+    }
+
+    /// Whether a record of a series and a cycle is one addition to that series' monthly counter.
+    #[inline(never)]
+    pub(super) fn is_plain_in(&self, cycle: u32, table: &SeriesTable, series: u32) -> bool {
+        let Some(next) = self.changes_after(cycle).next() else { return self.is_plain() };
+        let dimensions = &table.metrics[table.rows[series as usize].metric as usize].dimensions;
+        next.bucket_before == Bucket::Month
+            && self.only_adds()
+            && !dimensions.attributes.iter().any(|(name, _)| self.gains_after(cycle, name))
+    }
+}
+
+/// The ordinal of the cycle of a local time, or of the nearest cycle that is supported.
+pub(super) fn ordinal_at(local: Timestamp, calendar: &Calendar) -> u32 {
+    calendar.cycle_of(local.clamp(Timestamp::FIRST, Timestamp(Timestamp::END.0 - 1))).ordinal()
+}
+
+impl View {
+    /// A meter of a customer's catalogue, or `None` if it has counted nothing in the customer's slot.
+    pub fn meter_row(&self, customer: &AccountId, id: &MeterId) -> Option<&MeterRow> {
+        let data = self.slot(slot_of(customer.as_str()))?;
+        let catalogue = data.roots[data.roots.number_of(customer)?].catalogue();
+        data.meters.iter().find(|row| row.catalogue == catalogue && row.id == *id)
+    }
+}
+
+impl State {
+    /// Rejects a change of meters from a cycle in which they have usage. Counters cannot be split afterwards.
+    pub(in crate::machine) fn check_meters_unused(
+        &self,
+        catalogue: &CatalogueName,
+        meters: &[MeterId],
+        effective: CycleId,
+    ) -> Result<(), Refusal> {
+        let meters = BTreeSet::from_iter(meters);
+        let usage = self.slots.iter().flatten().map(|live| &live.data).flat_map(|data| {
+            let rows = data.meter_numbers(catalogue, &meters);
+            data.usage_since(rows, effective, self.stamp).map(move |(series, cycle)| (data, series, cycle))
+        });
+        let Some((data, series, cycle)) = usage.max_by_key(|(.., cycle)| *cycle) else { return Ok(()) };
+        let cycle = CycleId::from_ordinal(cycle).unwrap_or(effective);
+        let detail = format!(
+            "meter {} cannot change from {effective}, because account '{}' already has usage in {cycle}; set \
+             `effective` to {} or later",
+            data.meter_of(series).id,
+            data.series.key_of(series).account,
+            cycle.next()
+        );
+        Err(Refusal::new(Reason::EffectiveTooEarly, detail))
+    }
+
+    /// Records in every slot the changes that a catalogue version makes to its meters.
+    pub(in crate::machine) fn change_meters(&mut self, before: &Catalogue, next: &Catalogue) {
+        let changed = before.changed_meters(next);
+        let changed = BTreeSet::from_iter(&changed);
+        for live in self.slots.iter_mut().flatten() {
+            let rows = live.data.meter_numbers(&next.name, &changed);
+            if rows.is_empty() {
+                continue;
+            }
+            live.thaw();
+
+            // Usage can arrive between the check and the activation, which must not fail.
+            let data = &mut live.data;
+            let bucket_of = |row: &MeterRow| next.version_of(&row.id).map_or(row.bucket, |meter| meter.bucket);
+            for (series, cycle) in Vec::from_iter(data.usage_since(rows.clone(), next.effective, self.stamp)) {
+                data.refine_counters(series, cycle, bucket_of(data.meter_of(series)));
+            }
+            for number in rows {
+                let row = &mut Arc::make_mut(&mut data.meters)[usize::from(number)];
+                row.changes.extend(before.meter_change(next, &row.id));
+                row.bucket = bucket_of(row);
+            }
+        }
+    }
+}
+
+impl SlotData {
+    fn meter_numbers(&self, catalogue: &CatalogueName, ids: &BTreeSet<&MeterId>) -> BTreeSet<u16> {
+        let is_wanted =
+            |row: &MeterRow| ids.contains(&row.id) && self.catalogues[usize::from(row.catalogue)] == *catalogue;
+        (0..).zip(self.meters.iter()).filter(|(_, row)| is_wanted(row)).map(|(number, _)| number).collect()
+    }
+
+    /// The series of some meters, each with the ordinals of the open cycles from `first` in which it has counters.
+    fn usage_since(&self, meters: BTreeSet<u16>, first: CycleId, now: Timestamp) -> impl Iterator<Item = (u32, u32)> {
+        let count = if meters.is_empty() { 0 } else { self.series.rows.len() as u32 };
+        let running = ordinal_at(now, &Calendar::default());
+        let all = (0..count).map(|series| (series, self.series.meta_of(series)));
+        all.filter(move |(_, meta)| meters.contains(&(meta.meter() as u16))).flat_map(move |(series, meta)| {
+            let open = self.roots[meta.root() as u32].open();
+            let cycles = open.max(first).ordinal()..=newest_counting(open, running);
+            cycles.filter(move |cycle| self.cells(series, *cycle).next().is_some()).map(move |cycle| (series, cycle))
+        })
+    }
+
+    /// Moves each counter of a series and a cycle to the finer bucket that starts at the same time.
+    fn refine_counters(&mut self, series: u32, cycle: u32, finer: Bucket) {
+        let meter = self.meter_of(series).clone();
+        let Some(length) = finer.length().filter(|_| finer != meter.bucket) else { return };
+        let factor = (meter.bucket.length().unwrap_or(0) / length) as u16;
+        let cells = Vec::from_iter(self.cells(series, cycle));
+        self.counters.lanes[lane_of(cycle)].forget(series);
+        self.counters.buckets.forget(series, cycle);
+        for (bucket, cell) in cells {
+            let bucket = match meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket)) {
+                Some((_, time)) => EachRecord::with_time(bucket.unwrap_or(0), time * factor),
+                None => bucket.unwrap_or(0) * factor,
+            };
+            self.counters.buckets.restore(SideKey { number: series, cycle, bucket: Some(bucket) }, cell);
+        }
+    }
+}

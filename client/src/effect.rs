@@ -177,8 +177,8 @@ fn with_new_terms(proposed: &[PlanDocument], known: &[PlanDocument]) -> Vec<Plan
     let renewed = |plan: &PlanDocument| {
         let later = new.iter().filter(|own| own.name == plan.name && own.effective > plan.effective);
         let terms = later.max_by_key(|own| own.effective).map_or(plan, |own| own);
-        let PlanDocument { fees, allowances, prices, discounts, .. } = terms.clone();
-        PlanDocument { fees, allowances, prices, discounts, ..plan.clone() }
+        let PlanDocument { fees, allowances, prices, discounts, trial, .. } = terms.clone();
+        PlanDocument { fees, allowances, prices, discounts, trial, ..plan.clone() }
     };
     proposed.iter().map(renewed).collect()
 }

@@ -163,6 +163,10 @@ pub struct Plan {
     /// From a SKU that the catalogue declares to its form with the plan's price.
     pub skus: BTreeMap<SkuIndex, SkuIndex>,
     pub discounts: Vec<Discount>,
+    /// The plan with the prices and allowances of its trial, if those differ.
+    pub trial: Option<Box<Plan>>,
+    /// The zero price of free usage. Only the plan in `trial` can have one.
+    pub free_price: Option<PriceIndex>,
     /// Of its document.
     pub hash: [u8; 32],
 }

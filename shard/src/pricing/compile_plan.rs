@@ -98,7 +98,8 @@ impl Compiler<'_> {
         for (index, (own, skus)) in document.plans.iter().zip(skus).enumerate() {
             let path = top.index(index);
             self.check_plan(own, &path);
-            let Some(plan) = self.plan(own, skus, &path, lists) else { continue };
+            let Some(mut plan) = self.plan(own, skus, &path, lists) else { continue };
+            plan.trial = own.trial.as_ref().and_then(|trial| self.trial(&plan, trial, &path.key("trial"), lists));
             let versions = plans.entry(own.name.as_str().into()).or_default();
             match versions.binary_search_by_key(&plan.effective, |version| version.effective) {
                 Err(at) => versions.insert(at, plan),
@@ -216,6 +217,8 @@ impl Compiler<'_> {
             allowances,
             skus,
             discounts,
+            trial: None,
+            free_price: None,
             hash: *blake3::hash(&plan.canonical()).as_bytes(),
         })
     }
@@ -249,7 +252,7 @@ impl Compiler<'_> {
         Some(PlanFee { id: own.id.as_str().into(), sku, fee, free_seats: own.per_seat.then_some(free_seats) })
     }
 
-    fn allowance(
+    pub(super) fn allowance(
         &mut self,
         plan: &PriceId,
         own: &AllowanceDocument,
@@ -271,22 +274,10 @@ impl Compiler<'_> {
         }
 
         // Every pattern must name a SKU whose price knows free units.
-        let mut skus = BTreeSet::new();
-        let declared = &lists.skus[..self.document.skus.len()];
         let (texts, field) =
             if own.skus.is_empty() { (std::slice::from_ref(id), "id") } else { (&own.skus[..], "skus") };
-        for text in texts {
-            let pattern = self.read(Pattern::new("sku", text), &path.key(field))?;
-            let all = (0..).zip(declared).take_while(|_| self.work.steps(pattern.steps()));
-            let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
-            if found.is_empty() && !self.work.is_over() {
-                let known = declared.iter().map(|sku| sku.id.as_str());
-                let help =
-                    self.spelling.help(text, known, "set `skus` to the ids of the SKUs that the allowance covers");
-                self.problems.error(&path.key(field), format!("'{text}' in allowance {id} matches no SKU"), help);
-            }
-            skus.extend(found.into_iter().map(SkuIndex));
-        }
+        let help = "set `skus` to the ids of the SKUs that the allowance covers";
+        let skus = self.matching_skus(texts, (&format!("allowance {id}"), help), &path.key(field), lists)?;
         let members = || skus.iter().map(|sku| &lists.skus[forms.get(sku).unwrap_or(sku).0 as usize]);
         let is_unfit = |price: &Price| price.records.is_some() || price.prorates || price.is_signed;
         if let Some(sku) = members().find(|sku| is_unfit(&lists.prices[sku.price.0 as usize])) {
@@ -310,6 +301,29 @@ impl Compiler<'_> {
             carry_over: own.carry_over.min(PLAN_PERIODS_MAX),
             shared: own.shared,
         })
+    }
+
+    /// The declared SKUs that match any of some patterns. A pattern without a match is an error in `owner`.
+    pub(super) fn matching_skus(
+        &mut self,
+        texts: &[String],
+        (owner, help): (&str, &str),
+        path: &DocumentPath,
+        lists: &Lists<'_>,
+    ) -> Option<BTreeSet<SkuIndex>> {
+        let mut skus = BTreeSet::new();
+        let declared = &lists.skus[..self.document.skus.len()];
+        for text in texts {
+            let pattern = self.read(Pattern::new("sku", text), path)?;
+            let all = (0..).zip(declared).take_while(|_| self.work.steps(pattern.steps()));
+            let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
+            if found.is_empty() && !self.work.is_over() {
+                let help = self.spelling.help(text, declared.iter().map(|sku| sku.id.as_str()), help);
+                self.problems.error(path, format!("'{text}' in {owner} matches no SKU"), help);
+            }
+            skus.extend(found.into_iter().map(SkuIndex));
+        }
+        Some(skus)
     }
 
     fn discount(&mut self, plan: &PriceId, own: &DiscountDocument, path: &DocumentPath) -> Option<Discount> {

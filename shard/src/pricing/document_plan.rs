@@ -42,6 +42,9 @@ pub struct PlanDocument {
     /// fees during the trial. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trial_days: u32,
+    /// The usage that is free during the trial. By default, the plan's normal prices and allowances apply to a trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<TrialDocument>,
     /// The notice period in days, from 0 to 3,660. A cancellation cannot take effect before the notice period is over.
     /// Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -64,6 +67,39 @@ pub struct PlanDocument {
     /// The discounts that subscribers get on the plan's fees or on their usage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub discounts: Vec<DiscountDocument>,
+}
+
+/// The terms for usage during a plan's trial. For the SKUs that they cover, they replace the plan's allowances. A `sum`
+/// or `count` meter of such a SKU needs `bucket: day` or finer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TrialDocument {
+    /// The ids of the SKUs that cost nothing during the trial. `*` matches any sequence of characters, so `["*"]` makes
+    /// all usage free, except for the SKUs in the trial's `allowances`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub free_skus: Vec<String>,
+    /// Free units for the whole trial. Further usage is charged at the plan's prices.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowances: Vec<TrialAllowanceDocument>,
+}
+
+/// Free units that are granted once and expire when the trial ends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TrialAllowanceDocument {
+    /// The id of the allowance, unique within the trial. Bills identify it as `<plan>/trial-<id>`.
+    pub id: String,
+    /// The number of free units, in the priced unit of the allowance's SKUs.
+    pub units: String,
+    /// The ids of the SKUs that the allowance covers. `*` matches any sequence of characters. Default: the SKU that has
+    /// the same id as the allowance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skus: Vec<String>,
+    /// If true, `units` is granted for each seat, and all seats share the total. Default: false.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub per_seat: bool,
 }
 
 /// The subscribers that get a new version of a plan.

@@ -14,6 +14,7 @@ mod compile_meter;
 mod compile_plan;
 mod compile_price;
 mod compile_record;
+mod compile_trial;
 mod cross;
 pub mod document;
 pub mod document_fee;

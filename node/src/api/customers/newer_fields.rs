@@ -8,6 +8,7 @@ use crate::routing::context::Context;
 /// The fields that came with machine version 2: as canonical JSON has them, and as people know them.
 const FIELDS: &[(&str, &str)] = &[
     (r#""tax":"per_"#, "rounding.tax"),
+    (r#""trial":{"#, "trial"),
     (r#""treatment":"#, "treatment"),
     (r#","reason":"#, "reason"),
     (r#""numbering":{"#, "issuer.numbering"),

@@ -17,7 +17,7 @@ use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::terms::{Clause, Contract};
 use crate::contract::timeline::{Phase, PhaseStatus, timeline};
 use crate::pricing::active::Span;
-use crate::pricing::catalogue::{Catalogue, Plan, SkuIndex};
+use crate::pricing::catalogue::{Catalogue, Plan, PriceIndex, SkuIndex};
 use crate::pricing::document_fee::Prorate;
 use crate::pricing::document_pool::PoolPeriod;
 
@@ -29,6 +29,8 @@ pub struct PlanTerms {
     pub grants: Vec<Grant>,
     /// The places of those that other accounts may use.
     pub shared: Vec<usize>,
+    /// The prices of free trial usage, which draws on no grant.
+    pub free_prices: Vec<PriceIndex>,
 }
 
 /// One subscription.
@@ -71,9 +73,13 @@ pub fn expand(
         expanded.subscriptions.extend(fees);
 
         // Prices, allowances and discounts hold while the subscriber belongs to the customer.
-        let phases = in_force(phases, &contract.spans_of(own, account, calendar), &period);
+        let mut phases = in_force(phases, &contract.spans_of(own, account, calendar), &period);
         own_discounts.add_days(&phases);
+        for phase in phases.iter_mut().filter(|phase| phase.status == PhaseStatus::Trial) {
+            phase.plan = phase.plan.trial.as_deref().unwrap_or(phase.plan);
+        }
         let plans = plans_within(&phases, &period);
+        terms.free_prices.extend(plans.iter().filter_map(|(_, plan)| plan.free_price));
         expanded.subscriptions.extend(plans.iter().flat_map(|(time, plan)| minima(own, plan, time, catalogue)));
         discounts.extend((!own_discounts.is_empty()).then_some((own, own_discounts)));
         let first = terms.grants.len();

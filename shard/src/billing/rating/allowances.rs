@@ -15,8 +15,9 @@ impl UsageStage<'_> {
             return Ok(());
         }
         let mut users: [Vec<Members>; 2] = [(); 2].map(|()| vec![Members::new(); plans.grants.len()]);
+        let is_free = |sku| plans.free_prices.contains(&self.catalogue.sku(sku).price);
         let counted = self.used.iter().enumerate().filter(|(index, _)| self.left[*index] > 0);
-        for (index, used) in counted {
+        for (index, used) in counted.filter(|(_, used)| !is_free(used.sku)) {
             let sku = self.catalogue.listed(used.sku);
             let can_use = |at: &usize| plans.grants[*at].times_of(sku).any(|time| time.overlaps(&used.time));
             plans.grants_of(used.user(root)).filter(can_use).for_each(|at| users[0][at].push(index));

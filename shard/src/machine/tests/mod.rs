@@ -14,5 +14,6 @@ mod refused_charges_test;
 mod returns_test;
 pub(super) mod test_bill_store;
 pub(super) mod test_shard;
+mod trials_test;
 mod voids_test;
 mod year_returns_test;

@@ -60,6 +60,7 @@ impl ContractDocument {
         let (contract, mut problems) = compile(self, catalogue, hierarchy, &Work::checking(CHECK_STEPS_MAX));
         // This is no part of `compile`, so that a missing address never blocks a cancellation or a close.
         problems.extend(contract.iter().flat_map(|own| super::e_invoice::check((self, own), catalogue, hierarchy)));
+        problems.extend(contract.iter().flat_map(|own| super::ineffective::check(self, own, catalogue)));
         problems
     }
 }

@@ -21,6 +21,7 @@ mod e_invoice;
 pub mod fee;
 pub mod grants;
 pub mod hints;
+mod ineffective;
 mod known_names;
 pub mod percent;
 pub mod prepayment;

@@ -6,6 +6,7 @@ use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
 use crate::base::problem::Problem;
 use crate::contract::document::ContractDocument;
+use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Catalogue;
 
 fn catalogue() -> Catalogue {
@@ -178,6 +179,56 @@ fn clauses_whose_turn_never_comes_are_told() {
              effect; did you mean 'raets'?",
             "subscriptions[0].from: subscription s never applies, because it starts (2027-01-01T00:00:00Z) after the \
              contract ends; start it earlier, or remove it",
+        ],
+    );
+}
+
+#[test]
+fn a_scope_must_match_charges_that_its_clause_looks_at() {
+    // The field that is rejected, for a clause beside a `fee` clause with the id `support`.
+    let rejected = |fields: &str, scope: &str| {
+        let text = format!(
+            r#"{{"kind":"Contract","customer":"acme","effective":"2026-01","clauses":[{{"id":"c",{}}},
+                {{"id":"support","mechanism":"fee","amount":"5"}}]}}"#,
+            fields.replace('@', scope)
+        );
+        let document: ContractDocument = serde_json::from_str(&text).unwrap();
+        Contract::compile(&document, Some(&catalogue())).expect("a stored contract must still compile");
+        let mut errors = document.check(Some(&catalogue()), None).into_iter().filter(Problem::is_error);
+        errors.next().map(|problem| problem.message.split('`').nth(1).unwrap().to_owned())
+    };
+    let scopes = [r#"{"sku":"box"}"#, r#"{"sku":"seat"}"#, r#"{"sku":"support"}"#];
+    let waiver = r#""mechanism":"waiver","source_units":"1","target_units":"2""#;
+    let percent = r#""mechanism":"percent","kind":"cross_service","percent":"5""#;
+    let volume = r#""mechanism":"volume","bands":[{"up_to":"2","percent":"0"},{"percent":"5"}],"scope":@"#;
+    for (fields, field, accepted) in [
+        (&*format!(r#"{waiver},"source":@,"target":{{"sku":"storage"}}"#), "source", 1),
+        (&format!(r#"{waiver},"target":@,"source":{{"sku":"storage"}}"#), "target", 1),
+        (r#""mechanism":"private_rate","rate":"0.01","scope":@"#, "scope", 1),
+        (&format!(r#"{volume},"measure":"quantity""#), "scope", 1),
+        (&format!(r#"{volume},"measure":"spend""#), "scope", 2),
+        (&format!(r#"{percent},"trigger":{{"scope":@,"quantity":"3"}}"#), "trigger", 1),
+        (&format!(r#"{percent},"trigger":{{"scope":@,"spend":"3"}}"#), "trigger", 2),
+        (&format!(r#"{percent},"scope":@"#), "scope", 2),
+        (r#""mechanism":"maximum","amount":"9","scope":@"#, "scope", 2),
+        (r#""mechanism":"prepayment","amount":"9","scope":@"#, "scope", 2),
+        (r#""mechanism":"credit","stage":"before","amount":"9","scope":@"#, "scope", 2),
+        (r#""mechanism":"credit","stage":"after","amount":"9","scope":@"#, "scope", 3),
+    ] {
+        for (index, scope) in scopes.iter().enumerate() {
+            assert_eq!(rejected(fields, scope).as_deref(), (index >= accepted).then_some(field), "{fields} {scope}");
+        }
+    }
+    assert!(rejected(&format!(r#"{percent},"scope":@"#), r#"{"sku":"seat","region":"eu-west-1"}"#).is_some());
+}
+
+#[test]
+fn a_clause_that_ends_before_its_version_gets_a_warning() {
+    check_contract(
+        json!({"clauses": [{"id": "c", "mechanism": "fee", "amount": "5", "effective": "2025-12", "until": "2026-01"}]}),
+        &[
+            "clauses[0].until: clause c has no effect in this version, because it ends before 2026-01; remove the clause \
+           or give it later dates; to change an issued bill, use 'bills void'",
         ],
     );
 }

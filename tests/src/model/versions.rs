@@ -94,6 +94,15 @@ impl Root {
                     let is_same = known["fee"] == own["fee"] && quantity(known) == quantity(own);
                     known["from"] == own["from"] && ended(known) == ended(own) && (is_same || !is_once)
                 });
+
+            // Its terms must stay, and so must the dates of a subscription to a SKU.
+            let terms = |own: &Value| {
+                let holder = if own["account"].is_null() { &own["payer"] } else { &own["account"] };
+                ([holder, &own["group"], &own["fee"], &own["sku"]].map(Value::clone), quantity(own))
+            };
+            if known.is_some_and(|known| terms(known) != terms(own)) || !own["sku"].is_null() && !is_kept {
+                return true;
+            }
             let member = |account: &str| self.member(account, effective);
             let cost = |contract: &Value, own: &Value| {
                 total_before(catalogue, contract, own, &member, (self.first, effective))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::amendment::check_plans;
 use super::root_row::AutomaticBills;
+use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
@@ -62,6 +63,7 @@ impl RootRow {
             check_plans(self, &contract, cycle, catalogue_of)?;
         }
         check_successor(self, &contract, catalogue.as_deref())?;
+        check_unbilled_terms(self, &contract, cycle, catalogue_of)?;
         self.check_prepayments(cycle, &contract)?;
         check_balances(self, self.hierarchy.payers(), Some(&contract))?;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::amendment::{NO_CONTRACT, check_plans};
 use super::catalogues::check_not_pending;
 use super::roots::Root;
+use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
 use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
@@ -17,6 +18,7 @@ use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
@@ -265,6 +267,11 @@ impl State {
             self.catalogue_of(&hierarchy.catalogue, &document.root, cycle)
         })?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
+
+        if self.machine > FIRST_MACHINE {
+            let catalogue_of = |cycle| self.catalogue_of(&hierarchy.catalogue, &document.root, cycle);
+            check_unbilled_terms(row, &contract, effective, &catalogue_of)?;
+        }
 
         // Store the version. It may repair a cycle that could not be billed.
         let (live, number) = self.root_mut(&document.root)?;

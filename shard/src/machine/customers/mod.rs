@@ -7,9 +7,12 @@ pub mod enrolment;
 pub mod hierarchies;
 pub(super) mod root_row;
 pub mod roots;
+mod unbilled_terms;
 mod versions;
 
 #[cfg(test)]
 mod documents_test;
+#[cfg(test)]
+mod unbilled_terms_test;
 #[cfg(test)]
 mod work_measure_test;

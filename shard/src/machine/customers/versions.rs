@@ -115,7 +115,7 @@ fn check_price_years(
 }
 
 /// The contract version that governs the cycle before another one, ready for use.
-fn governing_before(row: &RootRow, effective: CycleId) -> Option<Contract> {
+pub(super) fn governing_before(row: &RootRow, effective: CycleId) -> Option<Contract> {
     let last = effective.previous();
     let document = serde_json::from_slice::<ContractDocument>(&row.contract_at(last)?.document).ok()?;
     Contract::read(&document).ok().filter(|before| before.is_in_force(last))
@@ -189,18 +189,7 @@ fn check_subscriptions(
                 start.date()
             ));
         }
-        // An account costs nothing before it comes.
-        let cost = |contract: &Contract, own: &Subscription| {
-            let entry = row.hierarchy.account(own.who.account());
-            let mut spans = entry.map_or_else(|| vec![own.span], |entry| contract.spans_of(own, entry, calendar));
-            if matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee)) {
-                spans.truncate(1);
-            }
-            checked_sum(
-                spans.iter().map(|span| cost_between(contract, own, span, (catalogue, calendar), (first, effective))),
-            )
-            .unwrap_or_default()
-        };
+        let cost = |contract, own| cost_before(row, (contract, own), catalogue, effective);
         let known = known.get(&own.id).zip(before);
         let change = cost(contract, own).checked_sub(known.map_or(Money::ZERO, |(known, before)| cost(before, known)));
         let change = change.unwrap_or_default();
@@ -216,6 +205,22 @@ fn check_subscriptions(
         }
     }
     Ok(())
+}
+
+/// The fees of a subscription in all cycles before `until`. An account costs nothing before it joins.
+pub(super) fn cost_before(
+    row: &RootRow,
+    (contract, own): (&Contract, &Subscription),
+    catalogue: &Catalogue,
+    until: CycleId,
+) -> Money {
+    let (entry, calendar) = (row.hierarchy.account(own.who.account()), &row.hierarchy.calendar);
+    let mut spans = entry.map_or_else(|| vec![own.span], |entry| contract.spans_of(own, entry, calendar));
+    if matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee)) {
+        spans.truncate(1);
+    }
+    let cost = |span| cost_between(contract, own, span, (catalogue, calendar), (row.cycles.first, until));
+    checked_sum(spans.iter().map(cost)).unwrap_or_default()
 }
 
 fn is_once(catalogue: &Catalogue, fee: &SkuId) -> bool {

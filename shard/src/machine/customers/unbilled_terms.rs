@@ -1,0 +1,111 @@
+//! Rejects a contract version with terms that no bill would follow. These checks came with machine version 2.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::amendment::CatalogueOf;
+use super::versions::{cost_before, governing_before};
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::base::work::{APPLY_STEPS_MAX, Work};
+use crate::contract::subscription::{SubscribedItem, Subscription};
+use crate::contract::terms::{Clause, Contract, Mechanism};
+use crate::machine::state::RootRow;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::document::Bucket;
+
+/// Checks a version that governs from `effective` against the cycles before it and against their meters.
+pub(super) fn check_unbilled_terms(
+    row: &RootRow,
+    contract: &Contract,
+    effective: CycleId,
+    catalogue_of: CatalogueOf<'_>,
+) -> Result<(), Refusal> {
+    let Some(newest) = catalogue_of(CycleId::LAST) else { return Ok(()) };
+    let problem = backdated_subscription(row, contract, effective, &newest)
+        .or_else(|| clause_before_its_bucket(row, contract, effective, (&newest, catalogue_of)));
+    problem.map_or(Ok(()), |detail| Err(Refusal::new(Reason::InvalidDocument, detail)))
+}
+
+/// A subscription that began under an earlier version keeps its subscriber, its fee or SKU, and its quantity. The dates
+/// of a fee subscription are compared by their cost in `versions.rs`.
+fn backdated_subscription(
+    row: &RootRow,
+    contract: &Contract,
+    effective: CycleId,
+    catalogue: &Catalogue,
+) -> Option<String> {
+    let start = row.hierarchy.calendar.start(effective);
+    let has_begun = |own: &&Subscription| own.span.from < start && !matches!(own.what, SubscribedItem::Plan(_));
+    let mut begun = contract.subscriptions.iter().filter(has_begun).peekable();
+    begun.peek().filter(|_| effective > row.cycles.first)?;
+
+    let (before, day) = (governing_before(row, effective), start.date());
+    let known: BTreeMap<_, _> = before.iter().flat_map(|own| &own.subscriptions).map(|own| (&own.id, own)).collect();
+    let past = |own: &Subscription| (own.span.from, own.span.to.filter(|to| *to < start));
+
+    // An earlier release may have accepted the version that this one replaces. That must not block other changes.
+    let replaced =
+        row.contract_at(effective).filter(|own| own.effective == effective).and_then(|own| own.compile().ok());
+    let accepted: BTreeMap<_, _> =
+        replaced.iter().flat_map(|own| &own.subscriptions).map(|own| (&own.id, own)).collect();
+    begun.filter(|own| accepted.get(&own.id) != Some(own)).find_map(|own| {
+        let (id, known) = (&own.id, known.get(&own.id).copied());
+        let why = || format!("because cycles before {effective} are closed or use another contract version");
+        if let Some(known) = known.filter(|known| (&known.what, &known.who) != (&own.what, &own.who)) {
+            let [was, is] =
+                [(before.as_ref()?, known), (contract, own)].map(|own| cost_before(row, own, catalogue, effective));
+            return Some(format!(
+                "subscription {id} cannot change its fee, SKU, quantity or subscriber as of {}, {}; keep its old terms \
+                 and end it by {day} with `to`, and start a subscription with a new `id` on that day. Bill any \
+                 difference with a `custom_line` clause. At current prices, backdating would change the fees by {}",
+                own.span.from.date(),
+                why(),
+                Money(is.0.saturating_sub(was.0))
+            ));
+        }
+        let is_moved = matches!(own.what, SubscribedItem::Sku(_)) && known.map(past) != Some(past(own));
+        is_moved.then(|| {
+            format!("subscription {id} cannot be backdated, {}; start or end the subscription on {day} or later", why())
+        })
+    })
+}
+
+/// A contract is compiled against the newest catalogue, whose meters may be finer than those of its first cycles.
+fn clause_before_its_bucket(
+    row: &RootRow,
+    contract: &Contract,
+    effective: CycleId,
+    (newest, catalogue_of): (&Catalogue, CatalogueOf<'_>),
+) -> Option<String> {
+    catalogue_of(effective).filter(|first| first.hash != newest.hash)?.meter_with_other_bucket(newest)?;
+    let work = Work::trusting(APPLY_STEPS_MAX);
+    contract.clauses.iter().find_map(|clause| {
+        let source = if let Mechanism::Waiver(own) = &clause.mechanism { Some(&own.source) } else { None };
+        needed_buckets(row, clause, effective).into_iter().find_map(|(cycle, needed)| {
+            let catalogue = catalogue_of(cycle)?;
+            let scopes = [&clause.scope].into_iter().chain(source.filter(|_| needed == Bucket::Hour));
+            let (meter, _) = scopes.flat_map(|scope| scope.reach(&catalogue, &work)).find(|(meter, sku)| {
+                meter.bucket < needed
+                    && newest.version_of(&meter.id).is_some_and(|later| later.bucket >= needed)
+                    && !clause.exclude.iter().any(|scope| scope.can_match(meter, sku, &work))
+            })?;
+            Some(format!(
+                "clause {} splits usage by day or hour in {cycle}, but meter {} gets its finer `bucket` only later; \
+                 start the clause in {} or later, or let it apply to whole cycles",
+                clause.id, meter.id, newest.effective
+            ))
+        })
+    })
+}
+
+/// The cycles from `first` on in which a clause splits usage, each with the coarsest bucket that allows it.
+fn needed_buckets(row: &RootRow, clause: &Clause, first: CycleId) -> BTreeSet<(CycleId, Bucket)> {
+    let calendar = &row.hierarchy.calendar;
+    let days = clause.days.iter().flat_map(|span| [span.from, span.end()]);
+    let days = days.filter(|day| (calendar.start(first)..Timestamp::END).contains(day));
+    let days = days.filter(|day| calendar.start(calendar.cycle_of(*day)) != *day);
+    let is_hourly = matches!(&clause.mechanism, Mechanism::Waiver(own) if own.hourly);
+    let hours = is_hourly.then_some((clause.effective.max(first), Bucket::Hour));
+    days.map(|day| (calendar.cycle_of(day), Bucket::Day)).chain(hours).collect()
+}

@@ -13,6 +13,7 @@ use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::{Audience, PlanDocument};
+use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -80,6 +81,7 @@ pub fn bundle_of(
     }
 
     let contract = documents.contracts.first().map(|contract| ContractDocument::from_json(&contract.json)).transpose();
+    let basis = (!documents.basis.is_empty()).then(|| serde_json::from_slice(&documents.basis)).transpose();
     Ok(Bundle {
         format: FORMAT,
         customer: customer.clone(),
@@ -90,6 +92,7 @@ pub fn bundle_of(
             .map_err(|error| unreadable("hierarchy", error))?,
         catalogue: catalogue(documents.catalogue)?,
         contract: contract.map_err(|error| unreadable("contract", error))?,
+        basis: basis.map_err(|error| unreadable("contract", error))?.unwrap_or_default(),
         balances: balances(documents.balances)?,
         drawn_later: balances(documents.drawn_later)?,
         year_terms,
@@ -141,7 +144,18 @@ impl Proposal {
 /// A proposed catalogue as if it had replaced the `current` one by a cycle.
 pub fn as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: CycleId) -> CatalogueDocument {
     let (effective, plans) = (proposed.effective.min(cycle), with_new_terms(&proposed.plans, &current.plans));
-    CatalogueDocument { effective, plans, ..proposed.clone() }
+    CatalogueDocument { effective, plans, shared: shared_as_of(proposed, current, cycle), ..proposed.clone() }
+}
+
+/// The shared terms of a proposed catalogue, as if its new versions had started by a cycle.
+pub(crate) fn shared_as_of(
+    proposed: &CatalogueDocument,
+    current: &CatalogueDocument,
+    cycle: CycleId,
+) -> Vec<SharedTerms> {
+    let applies = |terms: &&SharedTerms| terms.effective <= cycle || !current.shared.contains(terms);
+    let started = |terms: &SharedTerms| SharedTerms { effective: terms.effective.min(cycle), ..terms.clone() };
+    proposed.shared.iter().filter(applies).map(started).collect()
 }
 
 /// Compares a customer's bills under two sets of documents, by payer and currency.

@@ -51,6 +51,7 @@ fn read_case(name: &str, tables: &Tables) -> Case {
             Document::Catalogue(document) => catalogue = Some(*document),
             Document::Hierarchy(document) => hierarchy = Some(*document),
             Document::Contract(document) => contract = Some(*document),
+            Document::Shared(terms) => panic!("no catalogue for {terms}"),
             Document::Plan(plan) => panic!("{name}: plan {} has no catalogue", plan.name),
         }
     }

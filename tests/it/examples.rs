@@ -44,6 +44,7 @@ impl Example {
                 Document::Catalogue(document) => catalogue = Some(*document),
                 Document::Hierarchy(document) => hierarchy = Some(*document),
                 Document::Contract(document) => contract = Some(*document),
+                Document::Shared(terms) => panic!("no catalogue for {terms}"),
                 Document::Plan(plan) => panic!("plan {} has no catalogue", plan.name),
             }
         }

@@ -23,6 +23,8 @@ use reckoner_shard::billing::void::credit_note;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::shared::basis::TermsBasis;
+use reckoner_shard::contract::shared::merge::TermsSource;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::machine::archive::read_archive;
 use reckoner_shard::machine::fold_source::{FoldContract, FoldCounter, FoldSource};
@@ -70,6 +72,9 @@ pub struct Bundle {
     /// The version that governs the cycle.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "contract")]
     pub contract: Option<ContractDocument>,
+    /// The facts that select the catalogue's shared terms.
+    #[serde(default, skip_serializing_if = "TermsBasis::is_empty")]
+    pub basis: TermsBasis,
     /// What was used of the contract's lasting balances before the cycle.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub balances: BTreeMap<BalanceKey, Money>,
@@ -244,6 +249,9 @@ impl Bundle {
             .contract
             .map(|document| Contract::compile(document, Some(&catalogue)).or_else(|_| Contract::read(document)));
         let contract = contract.transpose().map_err(|problems| said("contract", &problems))?;
+        let (customer, first, basis) = (&self.customer, documents.hierarchy.cycles.first, &self.basis);
+        let (cycle, own, shared) = (self.cycle, documents.contract, &catalogue.shared);
+        let contract = TermsSource { customer, first, cycle, own, shared, basis }.compile()?.or(contract);
         let problems = documents.hierarchy.check();
         if problems.iter().any(Problem::is_error) {
             return Err(said("hierarchy", &problems));

@@ -14,15 +14,30 @@ const MECHANISM: &str = "mechanism";
 
 /// Reads a contract.
 pub fn read_contract(source: &Arc<Source>, node: &Node) -> Result<ContractDocument, Finding> {
-    let Some(Kind::List(clauses)) = node.get("clauses").map(|clauses| &clauses.kind) else {
-        return read(source, node);
-    };
-    let mut document: ContractDocument = read(source, &node.without("clauses"))?;
-    document.clauses = clauses.iter().map(|clause| read_clause(source, clause)).collect::<Result<_, _>>()?;
-    Ok(document)
+    if node.get("customer").is_none() && node.get("name").is_some() {
+        let help = "name the customer; or, to change all customers on this contract, write `kind: SharedContract` and \
+                    add `catalogue` and `effective`";
+        return Err(Finding::error(source, Some(node.start()), "missing field 'customer'").with_help(help));
+    }
+    let (document, clauses) = read_with_list(source, node, "clauses", read_clause)?;
+    Ok(ContractDocument { clauses, ..document })
 }
 
-fn read_clause(source: &Arc<Source>, node: &Node) -> Result<ClauseDocument, Finding> {
+/// Reads a document without one of its lists, and then that list with its own reader.
+pub(super) fn read_with_list<D: serde::de::DeserializeOwned, I>(
+    source: &Arc<Source>,
+    node: &Node,
+    field: &str,
+    read_item: fn(&Arc<Source>, &Node) -> Result<I, Finding>,
+) -> Result<(D, Vec<I>), Finding> {
+    let Some(Kind::List(items)) = node.get(field).map(|list| &list.kind) else {
+        return Ok((read(source, node)?, Vec::new()));
+    };
+    let document = read(source, &node.without(field))?;
+    Ok((document, items.iter().map(|item| read_item(source, item)).collect::<Result<_, _>>()?))
+}
+
+pub(super) fn read_clause(source: &Arc<Source>, node: &Node) -> Result<ClauseDocument, Finding> {
     let reader = node.get(MECHANISM).and_then(Node::text).and_then(reader_of);
     match reader {
         Some(read) => read(source, &node.without(MECHANISM)),

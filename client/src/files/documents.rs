@@ -12,15 +12,19 @@ use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::problem::{DocumentPath, PathPart, Problem, Problems};
 use reckoner_shard::base::spelling::SpellChecker;
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::hints;
+use reckoner_shard::contract::shared::check::{check_alone, check_catalogue};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::PlanDocument;
+use reckoner_shard::pricing::shared_terms::{SharedKind, SharedTerms};
 
-use super::clauses::read_contract;
+use super::clauses::{read_contract, read_with_list};
 use super::finding::{Finding, Source};
 use super::input::{Input, STANDARD_INPUT};
+use super::shared_terms::read_shared;
 use super::tree::{Kind, Node, parse};
 use super::typed::read;
 use super::zones::{list_offsets, list_zones};
@@ -45,6 +49,8 @@ pub enum Document {
     Contract(Box<ContractDocument>),
     /// Until [`join_plans`] has put it into its catalogue, without which no node takes it.
     Plan(Box<PlanDocument>),
+    /// A shared contract or tax rates. These go into their catalogue like a plan.
+    Shared(Box<SharedTerms>),
 }
 
 impl Document {
@@ -55,6 +61,35 @@ impl Document {
             Document::Hierarchy(_) => "Hierarchy",
             Document::Contract(_) => "Contract",
             Document::Plan(_) => "Plan",
+            Document::Shared(own) if own.kind == SharedKind::TaxRates => "TaxRates",
+            Document::Shared(_) => "SharedContract",
+        }
+    }
+
+    /// The catalogue and the first cycle of a document that is stored in a catalogue.
+    pub(crate) fn part_of(&self) -> Option<(&CatalogueName, CycleId)> {
+        match self {
+            Document::Plan(own) => Some((&own.catalogue, own.effective.cycle())),
+            Document::Shared(own) => Some((&own.catalogue, own.effective)),
+            _ => None,
+        }
+    }
+
+    /// Names such a document in a message.
+    pub(crate) fn title(&self) -> String {
+        match self {
+            Document::Shared(own) if own.name.is_some() => own.to_string(),
+            Document::Shared(_) => "the TaxRates document".to_owned(),
+            _ => format!("plan {}", self.name()),
+        }
+    }
+
+    /// Whether this is an entry of one of a catalogue's lists.
+    fn is_entry(&self, catalogue: &CatalogueDocument, list: &str, index: usize) -> bool {
+        match (self, list) {
+            (Document::Plan(own), "plans") => catalogue.plans.get(index) == Some(own),
+            (Document::Shared(own), "shared") => catalogue.shared.get(index) == Some(own),
+            _ => false,
         }
     }
 
@@ -65,6 +100,7 @@ impl Document {
             Document::Hierarchy(document) => document.root.as_str(),
             Document::Contract(document) => document.root.as_str(),
             Document::Plan(document) => &document.name,
+            Document::Shared(document) => document.name.as_deref().unwrap_or(document.catalogue.as_str()),
         }
     }
 
@@ -75,6 +111,7 @@ impl Document {
             Document::Hierarchy(document) => document.canonical(),
             Document::Contract(document) => document.canonical(),
             Document::Plan(document) => document.canonical(),
+            Document::Shared(document) => document.canonical(),
         }
     }
 
@@ -90,7 +127,7 @@ pub struct SourceDocument {
     pub document: Document,
     pub source: Arc<Source>,
     node: Node,
-    /// Of a catalogue: the plans that were read from documents of their own.
+    /// Of a catalogue: the plans and shared terms that were read from documents of their own.
     pub plans: Vec<SourceDocument>,
 }
 
@@ -99,9 +136,7 @@ impl SourceDocument {
     pub fn finding(&self, problem: &Problem) -> Finding {
         if let (Document::Catalogue(own), [PathPart::Key(key), PathPart::Index(index), rest @ ..]) =
             (&self.document, &problem.path[..])
-            && let Some(plan) = own.plans.get(*index).filter(|_| key == "plans")
-            && let Some(placed) =
-                self.plans.iter().rfind(|placed| matches!(&placed.document, Document::Plan(own) if **own == *plan))
+            && let Some(placed) = self.plans.iter().rfind(|placed| placed.document.is_entry(own, key, *index))
         {
             return Finding::of_problem(&placed.source, Some(placed.node.span_of(rest)), problem);
         }
@@ -279,20 +314,21 @@ fn node_of(value: &serde_json::Value) -> Node {
 
 fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
     match node.get("kind").and_then(Node::text) {
-        Some("Catalogue") => read(source, node).map(|mut document| {
+        Some("Catalogue") => read_with_list(source, node, "shared", read_shared).map(|(mut document, shared)| {
             list_zones(&mut document);
-            Document::Catalogue(Box::new(document))
+            Document::Catalogue(Box::new(CatalogueDocument { shared, ..document }))
         }),
         Some("Hierarchy") => read(source, node).map(|mut document| {
             list_offsets(&mut document);
             Document::Hierarchy(Box::new(document))
         }),
         Some("Plan") => read(source, node).map(|document| Document::Plan(Box::new(document))),
+        Some("SharedContract" | "TaxRates") => read_shared(source, node).map(|own| Document::Shared(Box::new(own))),
         Some("Contract") => read_contract(source, node).map(|document| Document::Contract(Box::new(document))),
         Some(other) => {
             let span = node.get("kind").map(|kind| kind.span.clone());
             Err(Finding::error(source, span, format!("unknown document kind '{other}'"))
-                .with_help("use Catalogue, Hierarchy, Contract or Plan"))
+                .with_help("use Catalogue, Hierarchy, Contract, Plan, SharedContract or TaxRates"))
         }
         None => Err(Finding::error(source, Some(node.start()), "the document has no 'kind' field")
             .with_help("add 'kind: Catalogue', 'kind: Hierarchy' or 'kind: Contract'")),
@@ -319,22 +355,29 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding
     Ok((placed, findings))
 }
 
-/// Puts each plan into the versions of its catalogue from the one of its month on. A plan without any stays.
+/// Puts each plan, shared contract and list of tax rates into the versions of its catalogue from the one of its month
+/// on. A document without any stays.
 pub fn join_plans(documents: &mut Vec<SourceDocument>) {
     let (plans, mut others): (Vec<_>, Vec<_>) =
-        std::mem::take(documents).into_iter().partition(|placed| matches!(placed.document, Document::Plan(_)));
+        std::mem::take(documents).into_iter().partition(|placed| placed.document.part_of().is_some());
     for placed in plans {
-        let Document::Plan(plan) = &placed.document else { continue };
+        let Some((name, cycle)) = placed.document.part_of() else { continue };
         let effective = |other: &SourceDocument| match &other.document {
-            Document::Catalogue(own) if own.name == plan.catalogue => Some(own.effective),
+            Document::Catalogue(own) if own.name == *name => Some(own.effective),
             _ => None,
         };
-        let first = others.iter().filter_map(effective).filter(|own| *own <= plan.effective.cycle()).max();
+        let first = others.iter().filter_map(effective).filter(|own| *own <= cycle).max();
         let mut is_alone = true;
         for other in others.iter_mut().filter(|other| effective(other).is_some() && effective(other) >= first) {
             let Document::Catalogue(catalogue) = &mut other.document else { continue };
-            let at = catalogue.plans.partition_point(|own| (&own.name, own.effective) <= (&plan.name, plan.effective));
-            catalogue.plans.insert(at, PlanDocument::clone(plan));
+            if let Document::Plan(plan) = &placed.document {
+                let at =
+                    catalogue.plans.partition_point(|own| (&own.name, own.effective) <= (&plan.name, plan.effective));
+                catalogue.plans.insert(at, PlanDocument::clone(plan));
+            } else if let Document::Shared(terms) = &placed.document {
+                let at = catalogue.shared.partition_point(|own| own.key() <= terms.key());
+                catalogue.shared.insert(at, SharedTerms::clone(terms));
+            }
             other.plans.push(placed.clone());
             is_alone = false;
         }
@@ -354,7 +397,7 @@ pub fn hints(documents: &[SourceDocument]) -> Vec<Finding> {
                 catalogues.insert(&document.name, catalogue);
             }
             Document::Hierarchy(document) => drop(names.insert(&document.root, &document.catalogue)),
-            Document::Contract(_) | Document::Plan(_) => (),
+            Document::Contract(_) | Document::Plan(_) | Document::Shared(_) => (),
         }
     }
     for placed in documents {
@@ -404,6 +447,7 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
             Document::Catalogue(document) => {
                 findings.extend(document.check().iter().map(|problem| placed.finding(problem)));
                 if let Ok(catalogue) = Catalogue::compile(document) {
+                    findings.extend(check_catalogue(&catalogue).iter().map(|problem| placed.finding(problem)));
                     let newer =
                         catalogues.get(&document.name).is_none_or(|known| known.effective <= catalogue.effective);
                     if newer {
@@ -418,6 +462,7 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
                     hierarchies.insert(&document.root, Hierarchy::create(document));
                 }
             }
+            Document::Shared(terms) => findings.extend(check_alone(terms).iter().map(|own| placed.finding(own))),
             Document::Contract(_) | Document::Plan(_) => {}
         }
     }
@@ -459,95 +504,5 @@ fn missing_buyer(customer: &AccountId) -> Vec<Problem> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn source(text: &str) -> Arc<Source> {
-        Arc::new(Source { name: "d.yaml".to_owned(), text: text.to_owned() })
-    }
-
-    const CATALOGUE: &str = "\
-kind: Catalogue
-name: demo
-currency: USD
-effective: 2024-09
-meters:
-  - id: storage
-    service: s3
-    usage_type: storage
-skus:
-  - id: s3-storage
-    match: {service: s3, usage_type: storage}
-    unit: GB
-    rate: 0.10
-";
-
-    #[test]
-    fn several_kinds_are_read_from_one_file() {
-        let text = format!(
-            "{CATALOGUE}---\nkind: Hierarchy\ncustomer: acme\ncatalogue: demo\ncycles: {{first: 2024-09, close: manual}}\n---\n\
-             kind: Contract\ncustomer: acme\neffective: 2024-09\nclauses: []\n"
-        );
-        let (documents, findings) = read_source(&source(&text));
-        let named: Vec<(&str, &str)> = documents.iter().map(|d| (d.document.kind(), d.document.name())).collect();
-        assert_eq!(named, [("Catalogue", "demo"), ("Hierarchy", "acme"), ("Contract", "acme")], "{findings:?}");
-        let errors: Vec<String> = check(&documents).iter().filter(|f| f.is_error()).map(ToString::to_string).collect();
-        assert_eq!(errors, Vec::<String>::new());
-        let Document::Catalogue(catalogue) = &documents[0].document else { panic!("no catalogue") };
-        assert_eq!(catalogue.skus[0].rate.as_deref(), Some("0.10"), "the digits as they were written");
-    }
-
-    #[test]
-    fn a_problem_of_the_domain_stands_at_its_place() {
-        let text = CATALOGUE.replace("usage_type: storage}", "usage_type: storage, region: [x]}");
-        let (_, findings) = read_source(&source(&text));
-        assert_eq!(findings[0].line_and_column(), Some((11, 55)), "{}", findings[0]);
-        let text = CATALOGUE.replace("rate: 0.10", "rate: 0.1O");
-        let (documents, _) = read_source(&source(&text));
-        let findings = check(&documents);
-        assert_eq!(findings[0].line_and_column(), Some((13, 11)), "{}", findings[0].plain());
-    }
-
-    #[test]
-    fn a_contract_beside_the_hierarchies_of_others_is_told() {
-        fn told(customers: &[&str], of_contract: &str) -> Vec<String> {
-            let hierarchy = |name| {
-                format!("{{kind: Hierarchy, customer: {name}, catalogue: demo, cycles: {{first: 2024-09}}}}\n---\n")
-            };
-            let contract = format!("{{kind: Contract, customer: {of_contract}, effective: 2024-09}}");
-            let (documents, findings) =
-                read_source(&source(&(customers.iter().map(hierarchy).collect::<String>() + &contract)));
-            assert!(findings.is_empty(), "{findings:?}");
-            stray_contracts(&documents).into_iter().filter_map(|own| own.help).collect()
-        }
-        assert_eq!(told(&["birch", "acme"], "acem"), ["did you mean 'acme'?"]);
-        assert!(told(&["acme"], "birch")[0].starts_with("add its hierarchy"));
-        assert!(told(&["birch", "acme"], "acme").is_empty() && told(&[], "acme").is_empty());
-    }
-
-    #[test]
-    fn a_file_without_a_kind_says_what_to_write() {
-        fn check(text: &str, part: &str) {
-            let (_, findings) = read_source(&source(text));
-            assert!(findings[0].to_string().contains(part), "{text:?}: {}", findings[0]);
-        }
-        check("", "no document");
-        check("name: x", "has no 'kind' field");
-        check("kind: Catalog", "unknown document kind 'Catalog'");
-        check("- 1", "has no 'kind' field");
-    }
-
-    #[test]
-    fn a_directory_stands_for_its_yaml_files() {
-        let folder = tempfile::tempdir().unwrap();
-        for name in ["b.yaml", "a.yml", "c.txt"] {
-            fs::write(folder.path().join(name), "kind: Catalogue\n").unwrap();
-        }
-        let files = expand(&[folder.path().to_owned()]).unwrap();
-        let names: Vec<_> = files.iter().map(|file| file.file_name().unwrap().to_str().unwrap()).collect();
-        assert_eq!(names, ["a.yml", "b.yaml"]);
-        assert!(expand(&[folder.path().join("absent.yaml")]).is_err());
-        let empty = tempfile::tempdir().unwrap();
-        assert!(expand(&[empty.path().to_owned()]).unwrap_err().to_string().contains("no *.yaml"));
-    }
-}
+#[path = "documents_test.rs"]
+mod tests;

@@ -11,6 +11,7 @@ pub mod import;
 pub mod input;
 pub mod mapping;
 pub mod schema;
+mod shared_terms;
 pub mod standard;
 pub mod table;
 pub mod tree;

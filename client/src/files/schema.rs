@@ -10,6 +10,8 @@ pub enum Kind {
     Hierarchy,
     Contract,
     Plan,
+    SharedContract,
+    TaxRates,
 }
 
 /// The schema of a kind, JSON Schema 2020-12.
@@ -19,6 +21,8 @@ pub fn schema(kind: Kind) -> Value {
         Kind::Hierarchy => include_str!("../../schemas/hierarchy.json"),
         Kind::Contract => include_str!("../../schemas/contract.json"),
         Kind::Plan => include_str!("../../schemas/plan.json"),
+        Kind::SharedContract => include_str!("../../schemas/shared-contract.json"),
+        Kind::TaxRates => include_str!("../../schemas/tax-rates.json"),
     };
     serde_json::from_str(text).expect("the schemas are JSON")
 }

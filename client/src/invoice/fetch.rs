@@ -135,7 +135,8 @@ impl InvoiceReader {
             let mut invoices = Vec::with_capacity(bills.len());
             for bill in bills {
                 let body = body_of(&bill)?;
-                let contract = body.contract.as_ref().map(|own| contract(&texts, own.hash, &mut contracts));
+                let contract =
+                    body.contract.as_ref().and_then(|own| Some(contract(&texts, own.own_hash()?, &mut contracts)));
                 let numbered = (!bill.invoice_number.is_empty()).then(|| (bill.number.clone(), bill.invoice_number));
                 invoices.push(Invoice {
                     issued_at: Timestamp(bill.issued_at_ns.unwrap_or_default()),
@@ -156,6 +157,9 @@ impl InvoiceReader {
         let mut invoices = self.offload.run(read).await?;
         for invoice in &mut invoices {
             invoice.seller = self.seller(invoice.body.catalogue.hash).await?;
+            if let Some(merged) = invoice.body.merged_contract(invoice.contract.as_deref(), &invoice.seller.shared)? {
+                invoice.contract = Some(Arc::new(merged));
+            }
         }
         Ok(invoices)
     }

@@ -17,6 +17,7 @@ use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
 use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
 use reckoner_shard::pricing::order::Stage;
+use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use crate::error::Error;
 
@@ -29,6 +30,7 @@ pub struct Seller {
     /// Of SKUs and fees, by id.
     names: BTreeMap<String, String>,
     pub(super) tax_rounding: TaxRounding,
+    pub(super) shared: Vec<SharedTerms>,
 }
 
 /// A bill with its number.
@@ -73,6 +75,7 @@ impl Seller {
             .into_iter()
             .flat_map(|plan| plan.fees.into_iter().map(move |own| (format!("{}/{}", plan.name, own.id), own.name)));
         Seller {
+            shared: catalogue.shared,
             tax_rounding: catalogue.rounding.tax.unwrap_or_default(),
             issuer: catalogue.issuer.map_or_else(unnamed, |own| *own),
             services: catalogue.services.into_iter().map(|own| (own.id.clone(), own)).collect(),

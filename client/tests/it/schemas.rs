@@ -10,6 +10,7 @@ use reckoner_client::files::schema::{Kind, schema};
 use reckoner_client::files::tree::{Kind as Form, Node, parse};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::shared::document::{SharedContractDocument, TaxRatesDocument};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::PlanDocument;
 use schemars::generate::SchemaSettings;
@@ -133,6 +134,8 @@ fn the_files_are_the_schemas_of_the_types() {
         ("hierarchy", schema_of::<HierarchyDocument>()),
         ("contract", schema_of::<ContractDocument>()),
         ("plan", schema_of::<PlanDocument>()),
+        ("shared-contract", schema_of::<SharedContractDocument>()),
+        ("tax-rates", schema_of::<TaxRatesDocument>()),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schemas/{name}.json"));
         if std::env::var("RECKONER_DOCS").is_ok_and(|wish| wish == "write") {

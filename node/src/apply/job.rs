@@ -18,6 +18,7 @@ use reckoner_shard::base::problem::{PathPart, Problem, Severity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::shared;
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -230,7 +231,12 @@ async fn check_catalogue(
     catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
 ) -> Result<Vec<Problem>, ApiError> {
     let own = document.clone();
-    let compiled = match on_worker(context, move || Catalogue::compile(&own)).await? {
+    let compile = move || {
+        let compiled = Catalogue::compile(&own)?;
+        let problems = shared::check::check_catalogue(&compiled);
+        if problems.iter().any(Problem::is_error) { Err(problems) } else { Ok(compiled) }
+    };
+    let compiled = match on_worker(context, compile).await? {
         Ok(compiled) => compiled,
         Err(problems) => return Ok(problems),
     };

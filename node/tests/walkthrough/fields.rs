@@ -8,8 +8,8 @@ use serde_json::Value;
 const COLUMNS: usize = 120;
 
 /// The reference of one kind of document.
-pub fn chapter(kind: &str, schema: &Value) -> String {
-    let mut writer = Writer { kind, schema, titles: BTreeMap::new() };
+pub fn chapter(kind: &str, schema: &Value, titles: &mut BTreeMap<String, String>) -> String {
+    let mut writer = Writer { kind, schema, titles };
     format!("\n## {kind}\n{}", writer.object("", schema))
 }
 
@@ -17,7 +17,7 @@ struct Writer<'s> {
     kind: &'s str,
     schema: &'s Value,
     /// The section of each object, by its text: an object that several fields share has only one.
-    titles: BTreeMap<String, String>,
+    titles: &'s mut BTreeMap<String, String>,
 }
 
 impl<'s> Writer<'s> {

@@ -65,7 +65,7 @@ pub fn vat_id(tax_id: &str) -> Option<String> {
 }
 
 /// EN 16931 adds `XI`, for Northern Ireland, to ISO 3166.
-fn is_country(code: &str) -> bool {
+pub(crate) fn is_country(code: &str) -> bool {
     code == "XI" || code.parse::<Country>().is_ok_and(|country| country != Country::Unspecified)
 }
 

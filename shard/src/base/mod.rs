@@ -14,6 +14,7 @@ pub mod payment_terms;
 pub mod problem;
 pub(crate) mod protobuf;
 pub mod refusal;
+pub mod residence;
 pub(crate) mod schema;
 pub mod sorted_map;
 pub mod spelling;

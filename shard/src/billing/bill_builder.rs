@@ -88,9 +88,7 @@ impl<'a> BillBuilder<'a> {
                 effective: catalogue.effective,
                 hash: catalogue.hash,
             },
-            contract: self
-                .contract
-                .map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
+            contract: self.contract.map(ContractVersion::of),
             machine: self.input.machine,
             stages,
             difference: None,

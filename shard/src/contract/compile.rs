@@ -9,6 +9,8 @@ use super::document::{ClauseDocument, ContractDocument, CreditKey};
 use super::document_scope::LadderPeriod;
 use super::known_names::KnownNames;
 use super::scope::Scope;
+use super::shared::basis::TermsBasis;
+use super::shared::merge::TermsSource;
 use super::terms::{Clause, Contract, Mechanism};
 use super::year::{AnnualMeasure, YEARS_MAX, Yearly};
 use crate::account::tree::Hierarchy;
@@ -57,15 +59,32 @@ impl ContractDocument {
     /// Everything that is wrong or doubtful in this document: by itself, and where they are at hand, beside the
     /// catalogue and the hierarchy that it is for.
     pub fn check(&self, catalogue: Option<&Catalogue>, hierarchy: Option<&Hierarchy>) -> Vec<Problem> {
-        let (contract, mut problems) = compile(self, catalogue, hierarchy, &Work::checking(CHECK_STEPS_MAX));
-        // This is no part of `compile`, so that a missing address never blocks a cancellation or a close.
-        problems.extend(contract.iter().flat_map(|own| super::e_invoice::check((self, own), catalogue, hierarchy)));
+        let work = Work::checking(CHECK_STEPS_MAX);
+        let (mut contract, mut problems) = compile(self, catalogue, hierarchy, &work);
         problems.extend(contract.iter().flat_map(|own| super::ineffective::check(self, own, catalogue)));
+        let merged = contract.as_ref().and(catalogue).and_then(|catalogue| self.with_shared_terms(catalogue));
+        if let Some(merged) = &merged {
+            let (whole, found) = compile(merged, catalogue, hierarchy, &work);
+            problems.extend(found.into_iter().filter(Problem::is_error).map(|own| Problem { path: Vec::new(), ..own }));
+            contract = whole;
+        }
+
+        let document = merged.as_ref().unwrap_or(self);
+        // This is no part of `compile`, so that a missing address never blocks a cancellation or a close.
+        problems.extend(contract.iter().flat_map(|own| super::e_invoice::check((document, own), catalogue, hierarchy)));
         problems
+    }
+
+    /// The contract with the shared terms of its first cycle under a catalogue version, if there are any.
+    fn with_shared_terms(&self, catalogue: &Catalogue) -> Option<ContractDocument> {
+        let (first, shared, basis) = (self.effective, &catalogue.shared, &TermsBasis::default());
+        let cycle = first.max(catalogue.effective);
+        let source = TermsSource { customer: &self.root, first, cycle, own: Some(self), shared, basis };
+        source.merge().ok()?.map(|(document, _)| document)
     }
 }
 
-fn compile(
+pub(super) fn compile(
     document: &ContractDocument,
     catalogue: Option<&Catalogue>,
     hierarchy: Option<&Hierarchy>,
@@ -145,6 +164,7 @@ impl Compiler<'_> {
         }
         BillToDocument::check_all(&document.bill_to, &top.key("bill_to"), &mut self.problems);
         self.check_accounts();
+        self.check_extends(&top.key("extends"));
         self.warn_of_unused();
 
         // The checks between clauses need every clause compiled.
@@ -165,7 +185,28 @@ impl Compiler<'_> {
             subscriptions: self.subscriptions().into_iter().collect::<Option<_>>()?,
             pro_forma: self.pro_forma(hash)?,
             hash,
+            basis: TermsBasis::default(),
         })
+    }
+
+    fn check_extends(&mut self, path: &DocumentPath) {
+        let (document, Some(catalogue)) = (self.document, self.catalogue) else { return };
+        let Some(name) = document.extends.as_deref() else { return };
+        // A standard contract learns its first cycle from each customer.
+        let is_template = document.effective == CycleId::FIRST;
+        match catalogue.shared.iter().find(|own| own.name.as_deref() == Some(name)) {
+            None => {
+                let names = catalogue.shared.iter().filter_map(|own| own.name.as_deref());
+                let help = self.spelling.help(name, names, "apply the shared contract first, or with this contract");
+                let message = format!("catalogue '{}' has no shared contract '{name:.128}'", catalogue.name);
+                self.problems.error(path, message, help);
+            }
+            Some(first) if document.effective < first.effective && !is_template => {
+                let message = format!("{first} has no version for {}", document.effective);
+                self.problems.error(path, message, format!("start in {} or later", first.effective));
+            }
+            Some(_) => (),
+        }
     }
 
     fn credit_order(&mut self, path: &DocumentPath) -> Vec<CreditKey> {

@@ -484,6 +484,10 @@ impl Compiler<'_> {
                 let help = format!("write a sentence of at most {TAX_REASON_BYTES_MAX} bytes, or remove `reason`");
                 self.problems.error(&path.key("reason"), "the reason is empty or too long", help);
             }
+            if row.has_conditions() {
+                let help = "move the rates to a document with `kind: TaxRates`, and remove this clause";
+                self.problems.error(&path, "a tax clause cannot use `countries` or `has_tax_id`", help);
+            }
             rates.push(TaxRate { text: row.text().into(), scope, share });
         }
         Mechanism::Tax(Tax { rates, is_included: own.included })

@@ -42,6 +42,10 @@ pub struct ContractDocument {
     /// Display name of the contract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The name of a shared contract in the customer's catalogue. Its clauses apply in addition to this contract's, in
+    /// the version of each cycle. A clause of this contract replaces the shared clause with the same id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extends: Option<String>,
     /// First billing cycle that this version applies to, such as `2024-09`.
     pub effective: CycleId,
     /// Billing cycle at which this version ends. The end is exclusive, so this cycle is not covered. Default: the
@@ -345,6 +349,7 @@ impl ContractDocument {
             kind,
             root,
             name,
+            extends: None,
             effective,
             until,
             starts,

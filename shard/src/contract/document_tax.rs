@@ -14,6 +14,14 @@ pub struct TaxRateDocument {
     /// The tax jurisdiction, shown in parentheses after `name` on the bill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jurisdiction: Option<String>,
+    /// The countries of the customers that this rate applies to, as ISO 3166 codes. Allowed only in a `TaxRates`
+    /// document. Default: all customers, including those without a country.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub countries: Vec<String>,
+    /// Limits the rate to customers with a tax id (`true`) or without one (`false`). Allowed only in a `TaxRates`
+    /// document. Default: both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_tax_id: Option<bool>,
     /// The bill lines that are taxed at this rate. Default: all lines.
     #[serde(default)]
     pub scope: ScopeDocument,
@@ -44,6 +52,16 @@ pub enum TaxTreatment {
 }
 
 impl TaxRateDocument {
+    /// Whether the rate is only for some customers.
+    pub(super) fn has_conditions(&self) -> bool {
+        !self.countries.is_empty() || self.has_tax_id.is_some()
+    }
+
+    pub(super) fn is_for(&self, country: Option<&str>, has_tax_id: bool) -> bool {
+        (self.countries.is_empty() || self.countries.iter().any(|own| Some(own.as_str()) == country))
+            && self.has_tax_id.is_none_or(|wanted| wanted == has_tax_id)
+    }
+
     /// The name of the rate on a bill, with its jurisdiction.
     pub fn text(&self) -> String {
         match &self.jurisdiction {

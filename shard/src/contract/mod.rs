@@ -28,6 +28,7 @@ pub mod prepayment;
 pub mod private_rate;
 pub mod pro_forma;
 pub mod scope;
+pub mod shared;
 mod shares;
 pub mod standard;
 pub mod steps;

@@ -103,6 +103,7 @@ impl Compiler<'_> {
                 subscriptions: Vec::new(),
                 pro_forma: Vec::new(),
                 hash,
+                basis: Default::default(),
             },
         })
     }

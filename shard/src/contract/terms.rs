@@ -53,6 +53,8 @@ pub struct Contract {
     pub pro_forma: Vec<ProForma>,
     /// blake3 of the document's canonical form.
     pub hash: [u8; 32],
+    /// The facts that selected its shared terms.
+    pub basis: super::shared::basis::TermsBasis,
 }
 
 /// A billing group's terms.

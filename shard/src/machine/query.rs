@@ -495,16 +495,17 @@ impl View {
         });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
-        let compiled = |own: &ContractVersion| {
-            blobs.contract(own).map(|contract| FoldContract { version: own.version, hash: own.hash, contract })
-        };
+        let residence = fixed.map_or(row.residence, |fixed| fixed.residence);
+        let merged = row.merged_contract(cycle, (contract, residence), &catalogue)?.map(|own| Ok(Arc::new(own)));
+        let compiled = merged.or_else(|| contract.map(|own| blobs.contract(own))).transpose()?;
+        let (number, hash) = contract.map(|own| (own.version, own.hash)).unwrap_or_default();
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),
             cycle,
             machine: fixed.map_or(self.machine, |fixed| fixed.machine),
             version,
             catalogue,
-            contract: contract.map(compiled).transpose()?,
+            contract: compiled.map(|contract| FoldContract { version: number, hash, contract }),
             counters: Vec::new(),
             balances: row.cycles.balances_before(cycle),
             drawn_later: row.drawn_later(&row.cycles, cycle),

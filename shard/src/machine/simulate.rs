@@ -31,6 +31,7 @@ use crate::billing::invoicing::difference::{after, further};
 use crate::billing::pro_forma::pro_forma;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document::ContractDocument;
+use crate::contract::shared::merge::TermsSource;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -108,6 +109,9 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
     let work = Work::checking(CHECK_STEPS_MAX);
     let compile = |document| Contract::compile_within(document, Some(&catalogue), Some(&hierarchy), &work);
     let contract = simulation.contract.map(compile).transpose().map_err(SimulateError::Contract)?;
+    let (customer, first, basis) = (&hierarchy.root, hierarchy.first, &Default::default());
+    let terms = TermsSource { customer, first, cycle, own: simulation.contract, shared: &catalogue.shared, basis };
+    let contract = terms.compile()?.or(contract);
 
     let (mut shard, rows) = count(&catalogue, simulation.hierarchy, cycle, simulation.records)?;
     let source = shard.source(&hierarchy.root, cycle)?;

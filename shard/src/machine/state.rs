@@ -511,6 +511,8 @@ impl State {
         if let Some(plain) = live.data.roots[number].plain() {
             self.promoted = Some((number, plain.clone()));
             live.row_mut(number).is_imported = self.machine >= GENERAL_MACHINE;
+        } else if self.machine >= GENERAL_MACHINE && live.data.roots.row(number).lacks_import_mark() {
+            live.row_mut(number).is_imported = true;
         }
         Ok((live, number))
     }

@@ -401,6 +401,7 @@ pub struct Catalogue {
     pub e_invoice_issuer: Option<Box<IssuerDocument>>,
     /// The first hold for a payer that names none. Without any, no bill is booked.
     pub terms: Vec<PaymentTerms>,
+    pub shared: Vec<super::shared_terms::SharedTerms>,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,
     /// As the meters.

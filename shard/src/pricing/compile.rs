@@ -150,6 +150,7 @@ impl Compiler<'_> {
             numbering: document.issuer.as_ref().and_then(|own| own.numbering.clone()),
             e_invoice_issuer: document.issuer.clone().filter(|own| own.e_invoice),
             terms: document.terms.clone(),
+            shared: document.shared.clone(),
             meters: Vec::new(),
             skus: Vec::new(),
             prices,

@@ -12,6 +12,7 @@ use super::document_pool::FreePoolDocument;
 use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
+use super::shared_terms::SharedTerms;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::party::{IssuerDocument, ServiceDocument};
 use crate::base::payment_terms::PaymentTerms;
@@ -80,6 +81,10 @@ pub struct CatalogueDocument {
     /// document, and the command line adds it to this list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub plans: Vec<PlanDocument>,
+    /// Every version of the shared contracts and tax rates of this catalogue. You normally write each version as a
+    /// separate `SharedContract` or `TaxRates` document, and the command line adds it to this list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<SharedTerms>,
     /// The company that issues the bills, as shown on invoices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<Box<IssuerDocument>>,

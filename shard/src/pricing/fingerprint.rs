@@ -33,13 +33,16 @@ impl Fingerprint {
             pools,
             fees,
             plans,
+            shared,
             issuer,
             terms,
         } = document;
         let mut entries: Vec<u128> =
             skus.iter().map(hash).chain(prices.iter().map(hash)).chain(services.iter().map(hash)).collect();
         entries.sort_unstable();
-        let rest = hash(&(name, currency, not_for, rounding, stages, meters, zones, pools, fees, plans, issuer, terms));
+        let rest = hash(&(
+            name, currency, not_for, rounding, stages, meters, zones, pools, fees, plans, shared, issuer, terms,
+        ));
         Fingerprint { entries, rest }
     }
 }

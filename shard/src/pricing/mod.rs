@@ -34,6 +34,7 @@ pub mod pool;
 pub mod rate;
 pub mod rounding;
 pub mod selector;
+pub mod shared_terms;
 pub mod spread;
 mod successor;
 pub mod zones;

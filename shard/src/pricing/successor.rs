@@ -164,6 +164,9 @@ impl Catalogue {
         if let Some(why) = self.plans_conflict(&plans.collect(), next.effective) {
             problems.refuse(&top.key("plans"), why);
         }
+        if let Some(why) = super::shared_terms::conflict(&self.shared, &next.shared, next.effective) {
+            problems.refuse(&top.key("shared"), why);
+        }
         problems.into_vec()
     }
 }

@@ -27,7 +27,7 @@ pub(in crate::cli) async fn complete(
         findings.retain(|own| own.is_error() || told.is_empty());
         out.findings(&findings);
         if findings.iter().any(Finding::is_error) {
-            return Err(Error::invalid("the plans are not consistent with their catalogue; nothing was applied"));
+            return Err(Error::invalid("the documents are not consistent with their catalogue; nothing was applied"));
         }
     }
     out.findings(&warnings(documents, client).await?);
@@ -47,7 +47,7 @@ async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<F
             Document::Hierarchy(document) if document.partial => {}
             Document::Hierarchy(document) => drop(hierarchies.insert(&document.root, document)),
             Document::Catalogue(document) => drop(catalogues.insert(document.name.clone(), None)),
-            Document::Contract(_) | Document::Plan(_) => {}
+            Document::Contract(_) | Document::Plan(_) | Document::Shared(_) => {}
         }
     }
 

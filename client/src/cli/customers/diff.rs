@@ -140,6 +140,7 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
             let known = contract(&versions, document.effective)?;
             (known, serde_json::to_value(document))
         }
+        Document::Shared(document) => (None, serde_json::to_value(document)),
         Document::Plan(document) => (None, serde_json::to_value(document)),
     };
     let own = own.expect("a document of strings is always JSON");

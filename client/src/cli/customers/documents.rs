@@ -60,10 +60,10 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
         findings.extend(stray_contracts(&documents));
         findings.extend(hints(&documents));
     }
-    for alone in documents.iter().filter(|placed| matches!(placed.document, Document::Plan(_))) {
+    for alone in documents.iter().filter(|placed| placed.document.part_of().is_some()) {
         out.warn(&format!(
-            "plan {} was only partly validated; include its catalogue in the files to validate the plan fully",
-            alone.document.name()
+            "{} was only partly validated; include its catalogue in the files to validate it fully",
+            alone.document.title()
         ));
     }
     let documents: Vec<SourceDocument> =
@@ -123,7 +123,7 @@ pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, 
     }
     counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
     documents.sort_by_key(|placed| match placed.document {
-        Document::Catalogue(_) | Document::Plan(_) => 0,
+        Document::Catalogue(_) | Document::Plan(_) | Document::Shared(_) => 0,
         Document::Hierarchy(_) => 1,
         Document::Contract(_) => 2,
     });

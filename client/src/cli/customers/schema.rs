@@ -23,6 +23,8 @@ pub enum Name {
     Hierarchy,
     Contract,
     Plan,
+    SharedContract,
+    TaxRates,
 }
 
 /// Runs `schema`; a schema is JSON in whatever form.
@@ -32,6 +34,8 @@ pub fn run(arguments: &SchemaArguments, out: &Out) -> Result<Exit, Error> {
         Name::Hierarchy => Kind::Hierarchy,
         Name::Contract => Kind::Contract,
         Name::Plan => Kind::Plan,
+        Name::SharedContract => Kind::SharedContract,
+        Name::TaxRates => Kind::TaxRates,
     };
     out.json(&schema(kind));
     Ok(Exit::Ok)

@@ -16,7 +16,7 @@ use super::bills::BillRow;
 use super::verify::fetch;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
-use crate::effect::{add, by_maker};
+use crate::effect::{add, by_maker, shared_as_of};
 use crate::error::Error;
 use crate::files::bundle::{BundledBill, Documents};
 use crate::files::documents::{Document, SourceDocument, expand, read_files};
@@ -65,7 +65,8 @@ pub async fn run(
     client.complete_plans(&mut placed, cycle).await?;
     let bundle = fetch(&client, customer, None, cycle, false).await?.rated()?;
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
-    let own = choose(&placed, customer, cycle, out)?;
+    let mut own = choose(&placed, customer, cycle, out)?;
+    own.catalogue.iter_mut().for_each(|own| own.shared = shared_as_of(own, &bundle.catalogue, cycle));
     let documents = Documents {
         hierarchy: own.hierarchy.as_ref().unwrap_or(&bundle.hierarchy),
         catalogue: own.catalogue.as_ref().unwrap_or(&bundle.catalogue),
@@ -162,7 +163,7 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
                 }
                 own.hierarchy.replace((**document).clone()).map_or(Ok(()), |_| Err(second("Hierarchy")))?;
             }
-            Document::Plan(_) => (),
+            Document::Plan(_) | Document::Shared(_) => (),
             Document::Catalogue(document) => {
                 let mut document = (**document).clone();
                 document.effective = moved(document.effective, cycle, "catalogue", out);

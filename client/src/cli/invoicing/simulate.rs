@@ -207,7 +207,7 @@ struct ChosenDocuments<'d> {
 fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocuments<'_>, Error> {
     let mut hierarchies = documents.iter().filter_map(|placed| match &placed.document {
         Document::Hierarchy(document) => Some(document),
-        Document::Catalogue(_) | Document::Contract(_) | Document::Plan(_) => None,
+        Document::Catalogue(_) | Document::Contract(_) | Document::Plan(_) | Document::Shared(_) => None,
     });
     let (Some(hierarchy), None) = (hierarchies.next(), hierarchies.next()) else {
         return Err(Error::invalid(

@@ -160,6 +160,10 @@ async fn fetch_once(
     let (payer, bills) = (payer.cloned(), bills(client, customer, payer, cycle).await?);
     let catalogues = client.catalogues_of(&documents).await?;
     let mut bundle = Bundle { payer, ..bundle_of(customer, cycle, documents, &catalogues, bills)? };
+    if as_billed && bundle.catalogue.shared.is_empty() {
+        // No bill used it, and older releases cannot read a file that has it.
+        bundle.basis = Default::default();
+    }
 
     // The readable counters are derived from the archive, so the two agree.
     bundle.counters = bundle.readable()?;

@@ -74,6 +74,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
     let prices = skus.values().filter(|entry| entry.item.tiers.len() > 1);
     let document = CatalogueDocument {
         plans: Vec::new(),
+        shared: Vec::new(),
         kind: CatalogueKind::Catalogue,
         name: wanted.name.clone(),
         currency,

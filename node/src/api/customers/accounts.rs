@@ -16,9 +16,10 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::{CarryForward, post};
+use reckoner_shard::billing::cycle::{CarryForward, Cycles, Inputs, post};
 use reckoner_shard::billing::year_terms::BilledTerms;
 use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
@@ -174,7 +175,7 @@ impl AccountReader<'_> {
         }
 
         let tree = read.view.hierarchy(&root)?;
-        let (catalogue, contracts) = match cycle {
+        let (catalogue, contracts): (_, Vec<_>) = match cycle {
             Some(cycle) => {
                 let (catalogue, contract) = match billed_by(&read.view, &root, cycle)?.filter(|_| request.as_billed) {
                     Some(versions) => versions,
@@ -188,6 +189,7 @@ impl AccountReader<'_> {
                 (catalogue, read.view.contracts(&root)?.to_vec())
             }
         };
+        let basis = cycle.map(|own| basis_of(&read.view, &root, (own, request.as_billed), contracts.first()));
         let contract_out = |contract: &ContractVersion| ContractText {
             version: Some(Version {
                 name: root.to_string(),
@@ -271,6 +273,7 @@ impl AccountReader<'_> {
             drawn_later: balances_out(&drawn_later),
             year_terms,
             refunds,
+            basis: basis.transpose()?.unwrap_or_default().into(),
         })
     }
 
@@ -306,15 +309,33 @@ fn billed_by(
     cycle: CycleId,
 ) -> Result<Option<(CatalogueVersion, Option<ContractVersion>)>, ApiError> {
     let (tree, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
-    let runs = cycles.bills_of(cycle).filter_map(|(run, _)| run).filter(|run| run.interim && run.cause.rates_cycle());
-    let Some(inputs) = runs.last().map(|run| &run.inputs).filter(|_| cycles.find(cycle).is_none()) else {
-        return Ok(None);
-    };
+    let Some(inputs) = interim_inputs(&cycles, cycle) else { return Ok(None) };
     let versions = view.catalogues.get(&tree.catalogue).map_or(&[][..], Vec::as_slice);
     let catalogue = versions.iter().find(|version| version.hash == inputs.catalogue_hash).cloned();
     let number = inputs.contract.as_ref().map(|(version, _)| *version);
     let contract = view.contracts(root)?.iter().find(|contract| Some(contract.version) == number).cloned();
     Ok(catalogue.map(|catalogue| (catalogue, contract)))
+}
+
+/// The inputs of an open cycle's latest bills.
+fn interim_inputs(cycles: &Cycles, cycle: CycleId) -> Option<&Inputs> {
+    let runs = cycles.bills_of(cycle).filter_map(|(run, _)| run).filter(|run| run.interim && run.cause.rates_cycle());
+    runs.last().map(|run| &run.inputs).filter(|_| cycles.find(cycle).is_none())
+}
+
+/// The JSON of the facts that select a cycle's shared terms.
+fn basis_of(
+    view: &View,
+    root: &AccountId,
+    (cycle, as_billed): (CycleId, bool),
+    contract: Option<&ContractVersion>,
+) -> Result<Vec<u8>, ApiError> {
+    let row = view.root(root)?.row();
+    let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
+    let fixed = cut.or(interim_inputs(&row.cycles, cycle).filter(|_| as_billed));
+    let own = contract.and_then(|own| ContractDocument::from_json(&own.document).ok());
+    let basis = row.terms_basis(own.as_ref(), fixed.map_or(row.residence, |inputs| inputs.residence));
+    Ok(serde_json::to_vec(&basis).expect("a basis is always JSON"))
 }
 
 /// One row a period of membership.

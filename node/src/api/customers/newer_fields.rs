@@ -16,6 +16,8 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""e_invoice":false"#, "e_invoice"),
     (r#""Tax":""#, "words.Tax"),
     (r#""Reason":""#, "words.Reason"),
+    (r#""shared":[{"#, "shared"),
+    (r#""extends":""#, "extends"),
 ];
 
 /// Checks the canonical JSON of some documents.

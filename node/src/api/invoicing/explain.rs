@@ -10,6 +10,8 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, Line, Source};
 use reckoner_shard::billing::explain;
 use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::pricing::shared_terms::SharedTerms;
 use serde_json::Value;
 
 use super::issued::{self, IssuedBillRow};
@@ -183,12 +185,16 @@ async fn entries(
     }
     .transpose()?;
 
+    let shared = shared_clauses(body, &catalogue.1, contract.as_ref().map(|own| &own.1)).unwrap_or_default();
+
     // Prices and fees come from the catalogue, clauses and subscriptions from the contract.
     let mut entries = Vec::with_capacity(named.len());
     for ((kind, id), ()) in named {
-        let of_plan = of_plan(&catalogue.1, kind, &id, body.cycle).map(|json| (json, &catalogue.0));
+        let of_plan = of_plan(&catalogue.1, kind, &id, body.cycle);
+        let of_shared = || entry(&shared, &["clauses"], &id).filter(|_| kind == "clause");
+        let of_catalogue = of_plan.or_else(of_shared).map(|json| (json, &catalogue.0));
         let found = match kind {
-            _ if of_plan.is_some() => of_plan,
+            _ if of_catalogue.is_some() => of_catalogue,
             "price" => entry(&catalogue.1, &["prices", "pools", "skus"], &id).map(|json| (json, &catalogue.0)),
             "fee" => entry(&catalogue.1, &["fees"], &id).map(|json| (json, &catalogue.0)),
             _ => {
@@ -205,6 +211,15 @@ async fn entries(
         }
     }
     Ok(entries)
+}
+
+/// The clauses that a bill took from the shared terms of its catalogue, as a document.
+fn shared_clauses(body: &BillBody, catalogue: &Value, contract: Option<&Value>) -> Option<Value> {
+    let shared: Vec<SharedTerms> = serde_json::from_value(catalogue.get("shared")?.clone()).ok()?;
+    let own = contract.and_then(|own| ContractDocument::from_json(own.to_string().as_bytes()).ok());
+    let mut merged = body.merged_contract(own.as_ref(), &shared).ok()??;
+    merged.clauses.retain(|clause| own.as_ref().is_none_or(|own| !own.clauses.contains(clause)));
+    parse(&merged.canonical()).ok()
 }
 
 fn parse(json: &[u8]) -> Result<Value, ApiError> {

@@ -82,7 +82,7 @@ fn notes(Preview { view, bodies }: &Preview) -> Result<Vec<String>, Refusal> {
     let cycles = view.cycles(root)?;
     let Some(run) = cycles.run.as_ref().filter(|run| run.cause.rates_cycle()) else { return Ok(notes) };
 
-    if run.inputs.contract.map(|(_, hash)| hash) != voided.contract.as_ref().map(|own| own.hash) {
+    if run.inputs.contract.map(|(_, hash)| hash) != voided.contract.as_ref().and_then(|own| own.own_hash()) {
         notes.push(match view.contracts(root)?.iter().find(|own| own.effective > cycle) {
             Some(next) => format!(
                 "the corrected contract applies until the next version starts in {}; correct that version separately",

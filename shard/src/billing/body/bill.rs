@@ -7,12 +7,18 @@ use std::sync::Arc;
 
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, print_scaled};
+use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{Posting, post};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::currency::Exchange;
+use crate::contract::document::ContractDocument;
+use crate::contract::shared::basis::TermsBasis;
+use crate::contract::shared::merge::{NO_OWN_CONTRACT, TermsSource};
+use crate::contract::terms::Contract;
 use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
+use crate::pricing::shared_terms::SharedTerms;
 use crate::usage::series::SeriesKey;
 
 /// The first version of the machine's behaviour.
@@ -80,6 +86,32 @@ pub struct CatalogueVersion {
 pub struct ContractVersion {
     pub effective: CycleId,
     pub hash: [u8; 32],
+    /// The facts that selected the catalogue's shared terms.
+    pub basis: TermsBasis,
+}
+
+impl ContractVersion {
+    pub(crate) fn of(contract: &Contract) -> ContractVersion {
+        ContractVersion { effective: contract.effective, hash: contract.hash, basis: contract.basis.clone() }
+    }
+
+    /// The hash of the customer's own contract. `None` if the customer has only shared terms.
+    pub fn own_hash(&self) -> Option<[u8; 32]> {
+        Some(self.hash).filter(|hash| *hash != NO_OWN_CONTRACT)
+    }
+}
+
+impl BillBody {
+    /// The contract that the bill was rated with, if `shared` terms of its catalogue were merged into the `own` one.
+    pub fn merged_contract(
+        &self,
+        own: Option<&ContractDocument>,
+        shared: &[SharedTerms],
+    ) -> Result<Option<ContractDocument>, Refusal> {
+        let Some(ContractVersion { effective, basis, .. }) = &self.contract else { return Ok(None) };
+        let source = TermsSource { customer: &self.root, first: *effective, cycle: self.cycle, own, shared, basis };
+        Ok(source.merge()?.map(|(document, _)| document))
+    }
 }
 
 /// What a difference leaves out: what earlier bills of the cycle booked.

@@ -11,8 +11,10 @@ use crate::base::formats;
 use crate::base::id::{AccountId, BadId, CatalogueName, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::packed::Unpacker;
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::currency::Exchange;
+use crate::contract::shared::basis::TermsBasis;
 use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
 use crate::usage::series::{Dimensions, SeriesKey};
@@ -67,7 +69,12 @@ impl Reader<'_> {
 
         // Only some bills have the following parts.
         let contract = match &wire.contract {
-            Some(version) => Some(ContractVersion { effective: cycle(version.effective)?, hash: hash(&version.hash)? }),
+            Some(version) => {
+                let overrides = wire.has_overrides.then(|| wire.overrides.clone());
+                let basis =
+                    TermsBasis { residence: Residence::from_code(wire.residence).map_err(malformed)?, overrides };
+                Some(ContractVersion { effective: cycle(version.effective)?, hash: hash(&version.hash)?, basis })
+            }
             None => None,
         };
         let difference = match &wire.difference {

@@ -178,6 +178,11 @@ fn put_own_fields(out: &mut Vec<u8>, bill: &BillBody, figures: &Figures) {
     put_wide(out, body::PAYABLE, wide(bill.payable.0));
     let figures = [(body::ITEM_FIGURES, &figures.items), (body::LINE_FIGURES, &figures.lines)];
     figures.into_iter().filter(|(_, bytes)| !bytes.is_empty()).for_each(|(field, bytes)| out.delimited(field, bytes));
+    if let Some(contract) = &bill.contract {
+        out.scalar(body::RESIDENCE, contract.basis.residence.code());
+        out.scalar(body::HAS_OVERRIDES, u32::from(contract.basis.overrides.is_some()));
+        contract.basis.overrides.iter().flatten().for_each(|id| out.delimited(body::OVERRIDES, id.as_bytes()));
+    }
 }
 
 fn put_version(out: &mut Vec<u8>, field: u32, name: u32, effective: CycleId, hash: &[u8]) {

@@ -30,6 +30,9 @@ pub mod body {
     pub const PAYABLE: u32 = 44;
     pub const ITEM_FIGURES: u32 = 45;
     pub const LINE_FIGURES: u32 = 46;
+    pub const RESIDENCE: u32 = 47;
+    pub const HAS_OVERRIDES: u32 = 48;
+    pub const OVERRIDES: u32 = 49;
 }
 
 /// Fields of `wire::Dimensions`.

@@ -403,7 +403,13 @@ mod tests {
     }
 
     fn of_cause(of: &str, index: u64, interim: bool, cause: Cause) -> BillingRun {
-        let inputs = Inputs { catalogue_version: 1, catalogue_hash: [1; 32], contract: None, machine: 1 };
+        let inputs = Inputs {
+            catalogue_version: 1,
+            catalogue_hash: [1; 32],
+            contract: None,
+            residence: Default::default(),
+            machine: 1,
+        };
         BillingRun { cycle: cycle(of), index, at: Timestamp(index as i64), interim, cause, inputs }
     }
 

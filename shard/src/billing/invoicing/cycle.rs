@@ -78,6 +78,7 @@ pub struct Inputs {
     pub catalogue_hash: Hash,
     /// Version and hash of the contract, where there is one.
     pub contract: Option<(u32, Hash)>,
+    pub residence: crate::base::residence::Residence,
     /// Version of the machine.
     pub machine: u32,
 }

@@ -298,7 +298,7 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
             effective: catalogue.effective,
             hash: catalogue.hash,
         },
-        contract: contract.map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
+        contract: contract.map(ContractVersion::of),
         machine: input.machine,
         stages: contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages).clone(),
         difference: None,

@@ -95,7 +95,7 @@ impl OneOff {
             (line.quantity, line.rate) = (Some(own.quantity), Some(own.unit_price));
             line.item.into_iter().for_each(|item| body.items[item as usize].quantity = own.quantity);
         }
-        let contract = real.map(|own| ContractVersion { effective: own.effective, hash: own.hash });
+        let contract = real.map(ContractVersion::of);
         Ok(BillBody { contract, until: None, balances: Vec::new(), ..body })
     }
 

@@ -148,7 +148,7 @@ impl PlainWriter {
 
         #[cfg(test)]
         injected_bug::meet(&mut draft.figures);
-        let version = |own: &Contract| ContractVersion { effective: own.effective, hash: customer.contract_hash };
+        let version = |own: &Contract| ContractVersion { hash: customer.contract_hash, ..ContractVersion::of(own) };
         let (contract, stages, customer) =
             (terms.contract.as_ref().map(version), &terms.stages, customer.name.as_str());
         let PlainDraft { items, lines, figures, .. } = draft;

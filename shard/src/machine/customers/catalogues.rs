@@ -305,6 +305,9 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     if let Some(why) = before.plans_conflict(&next.plan_versions(), next.effective) {
         return conflict(why);
     }
+    if let Some(why) = crate::pricing::shared_terms::conflict(&before.shared, &next.shared, next.effective) {
+        return conflict(why);
+    }
 
     // All customers must have the same meters, whichever version prices them.
     let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();

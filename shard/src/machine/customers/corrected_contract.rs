@@ -11,7 +11,7 @@ use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::CycleId;
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::contract::balance::BalanceKind;
-use crate::contract::document::{ClauseDocument, ContractDocument};
+use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::machine::state::{CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, RootRow};
 use crate::pricing::catalogue::Catalogue;
@@ -100,16 +100,5 @@ impl RootRow {
             }
         }
         Ok(())
-    }
-
-    /// The tax and currency clauses of a contract version.
-    pub(in crate::machine) fn tax_terms(&self, version: Option<u32>) -> Vec<ClauseDocument> {
-        let found = self.contracts.iter().find(|own| Some(own.version) == version);
-        let clauses = found.and_then(|own| ContractDocument::from_json(&own.document).ok()).map(|own| own.clauses);
-        clauses
-            .into_iter()
-            .flatten()
-            .filter(|own| matches!(own, ClauseDocument::Tax(_) | ClauseDocument::Currency(_)))
-            .collect()
     }
 }

@@ -175,6 +175,7 @@ impl State {
             halted: None,
             plain_until: document.cycles.first,
             is_imported: false,
+            residence: Default::default(),
         })));
         live.opens.push(live.data.roots[number].open_ordinal());
         live.due.changed(number);

@@ -7,6 +7,7 @@ pub mod enrolment;
 pub mod hierarchies;
 pub(super) mod root_row;
 pub mod roots;
+mod shared_terms;
 mod unbilled_terms;
 mod versions;
 

@@ -8,6 +8,7 @@ use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::{Cycles, Inputs};
@@ -87,6 +88,8 @@ pub struct RootRow {
     pub plain_until: CycleId,
     /// A command made it an exception under machine version 2 or later, so it may become plain again.
     pub is_imported: bool,
+    /// Copied from the customer's profile.
+    pub residence: Residence,
 }
 
 impl RootRow {
@@ -106,6 +109,7 @@ impl RootRow {
             catalogue_version: version.version,
             catalogue_hash: version.hash,
             contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
+            residence: self.residence,
             machine,
         }
     }

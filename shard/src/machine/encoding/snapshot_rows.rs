@@ -16,6 +16,7 @@ use crate::account::tree::Hierarchy;
 use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::formats;
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
+use crate::base::residence::Residence;
 use crate::base::zigzag;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::plain::plain_extras::OwnDocuments;
@@ -239,6 +240,7 @@ pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
         halted: row.halted,
         plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
         is_imported: row.is_imported,
+        residence: row.residence.code(),
     }
 }
 
@@ -303,6 +305,7 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
         cycles,
         jobs,
         is_imported: root.is_imported,
+        residence: Residence::from_code(root.residence)?,
         series: 0,
         newest: NONE,
         halted: root.halted,

@@ -319,6 +319,8 @@ pub struct Inputs {
     /// Version of the machine; 0: the first.
     #[prost(uint32, tag = "5")]
     pub machine: u32,
+    #[prost(uint32, tag = "40")]
+    pub residence: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

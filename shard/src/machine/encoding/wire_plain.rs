@@ -21,6 +21,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::contract::standard::StandardContract;
 use crate::machine::command::{self, Command};
@@ -180,7 +181,8 @@ impl RootPacker {
 
         out.bytes(plain.name.as_str().as_bytes());
         let closed = plain.until.ordinal() - plain.first.ordinal();
-        for number in [profile, cut, plain.first.ordinal(), plain.day.into(), closed, plain.bills] {
+        let day_and_residence = plain.residence.code() << u8::BITS | u32::from(plain.day);
+        for number in [profile, cut, plain.first.ordinal(), day_and_residence, closed, plain.bills] {
             out.number(number);
         }
         out.bytes(if plain.bills > 0 { &plain.last_bill } else { &[] });
@@ -194,7 +196,8 @@ pub struct PackedRoot<'a> {
     pub profile: usize,
     pub cut: Option<usize>,
     first: u32,
-    day: u8,
+    /// The day is the lowest byte. Machine version 1 has no residence, so it writes only the day.
+    day_and_residence: u32,
     /// Cycles that are issued.
     closed: u32,
     pub bills: u32,
@@ -208,7 +211,7 @@ impl<'a> PackedRoot<'a> {
             profile: packed.number()?,
             cut: packed.number::<usize>()?.checked_sub(1),
             first: packed.number()?,
-            day: packed.number()?,
+            day_and_residence: packed.number()?,
             closed: packed.number()?,
             bills: packed.number()?,
             last_bill: packed.hash()?,
@@ -222,18 +225,21 @@ impl<'a> PackedRoot<'a> {
         cut: Option<Arc<plain_root::PlainCut>>,
     ) -> Result<PlainRoot, String> {
         let (first, until) = (cycle(self.first)?, cycle(self.first.saturating_add(self.closed))?);
+        let (day, residence) =
+            (self.day_and_residence as u8, Residence::from_code(self.day_and_residence >> u8::BITS)?);
         // Every month has 28 days, and the calendar costs more than all else here.
-        if self.day == 0 || self.day > 28 && i64::from(self.day) > (first.end().0 - first.start().0) / DAY {
+        if day == 0 || day > 28 && i64::from(day) > (first.end().0 - first.start().0) / DAY {
             return Err("a plain customer has an invalid start day".to_owned());
         }
         let (name, last_bill) = (account(self.name)?, self.last_bill.unwrap_or_default());
-        let (day, bills, (catalogue, series, extras)) = (self.day, self.bills, Default::default());
+        let (bills, (catalogue, series, extras)) = (self.bills, Default::default());
         Ok(PlainRoot {
             name,
             profile,
             catalogue,
             first,
             day,
+            residence,
             until,
             cut,
             bills,

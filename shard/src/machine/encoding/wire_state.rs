@@ -267,6 +267,8 @@ pub struct Root {
     pub plain_cycles: u32,
     #[prost(bool, tag = "9")]
     pub is_imported: bool,
+    #[prost(uint32, tag = "40")]
+    pub residence: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

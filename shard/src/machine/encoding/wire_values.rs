@@ -7,6 +7,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
@@ -256,6 +257,7 @@ pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
         catalogue_hash: inputs.catalogue_hash.to_vec(),
         contract_version: contract.map_or(0, |(version, _)| *version),
         contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
+        residence: inputs.residence.code(),
         // None was written before there was a second.
         machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
     }
@@ -269,7 +271,13 @@ pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, 
     };
     let (catalogue_version, catalogue_hash) = (inputs.catalogue_version, hash(&inputs.catalogue_hash)?);
     let machine = inputs.machine.max(FIRST_MACHINE);
-    Ok(Inputs { catalogue_version, catalogue_hash, contract, machine })
+    Ok(Inputs {
+        catalogue_version,
+        catalogue_hash,
+        contract,
+        residence: Residence::from_code(inputs.residence)?,
+        machine,
+    })
 }
 
 pub(super) fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {

@@ -9,6 +9,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillingRun, Inputs, Step};
 use crate::billing::invoicing::kind::{Cause, Void};
+use crate::contract::document::ClauseDocument;
 use crate::machine::state::{Blobs, CatalogueVersion, RootRow, governing};
 use crate::pricing::order::bits_of;
 
@@ -93,20 +94,11 @@ impl RunContext<'_> {
             row.correct_contract(cycle, json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
         }
 
-        let corrected = row.contract_at(cycle).map(|own| own.version);
-        let (terms, mut compared) = (row.tax_terms(corrected), BTreeMap::from([(corrected, false)]));
-        let mut has_other_tax = |inputs: &Inputs| {
-            let version = inputs.contract.map(|(version, _)| version);
-            *compared.entry(version).or_insert_with(|| row.tax_terms(version) != terms)
-        };
-        let void = Void { contract: None, ..row.cycles.complete_void(cycle, void, &mut has_other_tax)? };
-
         let latest = self.version(row, CycleId::LAST).filter(|_| void.latest_catalogue);
-        let mut run = self.run(row, cycle, Cause::Void(void));
         let contract = row.contract_at(cycle);
-        run.inputs.contract = contract.map(|own| (own.version, own.hash));
         if let Some(latest) = latest {
-            let [billed, newest] = [&run.inputs.catalogue_hash, &latest.hash].map(|hash| self.blobs.catalogue(hash));
+            let billed = self.run(row, cycle, Cause::Void(void.clone())).inputs.catalogue_hash;
+            let [billed, newest] = [&billed, &latest.hash].map(|hash| self.blobs.catalogue(hash));
             if let Some(meter) =
                 billed.zip(newest).and_then(|(own, other)| own.meter_with_other_bucket(&other).cloned())
             {
@@ -116,8 +108,23 @@ impl RunContext<'_> {
                 );
                 return Err(Refusal::new(Reason::InvalidValue, detail));
             }
-            (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
         }
+        let run_of = |void: Void| {
+            let mut run = self.run(row, cycle, Cause::Void(Void { contract: None, ..void }));
+            (run.inputs.contract, run.inputs.residence) = (contract.map(|own| (own.version, own.hash)), row.residence);
+            if let Some(latest) = latest {
+                (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
+            }
+            run
+        };
+
+        let (terms, mut compared) = (self.tax_terms(row, cycle, &run_of(void.clone()).inputs), BTreeMap::new());
+        let mut has_other_tax = |inputs: &Inputs| {
+            let key = (inputs.contract, inputs.catalogue_version, inputs.residence.code());
+            *compared.entry(key).or_insert_with(|| self.tax_terms(row, cycle, inputs) != terms)
+        };
+        let run = run_of(row.cycles.complete_void(cycle, void, &mut has_other_tax)?);
+
         let offered = self.blobs.catalogue(&run.inputs.catalogue_hash).map(|own| bits_of(&own.stages));
         if contract.zip(offered).is_some_and(|(contract, offered)| contract.stages & !offered != 0) {
             let detail = format!(
@@ -126,6 +133,14 @@ impl RunContext<'_> {
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
         Ok(run)
+    }
+
+    /// The tax and currency clauses that a cycle has under some inputs.
+    fn tax_terms(&self, row: &RootRow, cycle: CycleId, inputs: &Inputs) -> Vec<ClauseDocument> {
+        let catalogue = self.blobs.catalogue(&inputs.catalogue_hash);
+        let contract = row.contract_under(cycle, inputs, catalogue.as_ref().map_or(&[], |own| &own.shared));
+        let clauses = contract.ok().flatten().into_iter().flat_map(|own| own.clauses);
+        clauses.filter(|own| matches!(own, ClauseDocument::Tax(_) | ClauseDocument::Currency(_))).collect()
     }
 
     fn version(&self, row: &RootRow, cycle: CycleId) -> Option<&CatalogueVersion> {

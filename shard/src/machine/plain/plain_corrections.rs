@@ -116,7 +116,10 @@ impl ClosedRow {
         };
         let inputs = match cycles {
             Some(cycles) => Inputs::clone(&cycles.cut[0].inputs),
-            None => cut.inputs(earlier[0].contract.as_ref().map(|own| (STANDARD_VERSION, own.hash))),
+            None => {
+                let contract = earlier[0].contract.as_ref().and_then(|own| Some((STANDARD_VERSION, own.own_hash()?)));
+                cut.inputs(contract, self.plain.residence)
+            }
         };
 
         let basis = CorrectionBasis { earlier: earlier.first().zip(self.body), cycles, drawn_later };

@@ -11,6 +11,7 @@ use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::body::bill::BillBody;
@@ -22,11 +23,14 @@ use crate::billing::invoicing::kind::Kind;
 use crate::billing::prepared::{CounterOrder, PreparedTerms};
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ANY_CUSTOMER;
+use crate::contract::shared::document::TAX_RATES_CLAUSE;
+use crate::contract::shared::merge::NO_OWN_CONTRACT;
 use crate::contract::standard::StartDates;
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
 use crate::machine::state::Blobs;
 use crate::pricing::catalogue::Catalogue;
+use crate::pricing::shared_terms::tax_rates_at;
 
 /// Prepared terms that are kept, about 3 kB each: ten years of start days on three contracts.
 const PREPARED_MAX: usize = 11_000;
@@ -49,6 +53,8 @@ type Balances = BTreeMap<BalanceKey, Money>;
 struct TermsCache {
     /// `None`: the contract names the customer in a place that cannot be renamed, so each customer compiles its own.
     terms: HashMap<TermsKey, Option<Box<PreparedTerms>>, FixedState>,
+    /// The tax that a catalogue version's rates give in a cycle, by profile and residence.
+    taxes: HashMap<(Hash, CycleId, Hash, Residence), Option<Mechanism>, FixedState>,
     dates: HashMap<Timestamp, StartDates, FixedState>,
     /// The current customer's contract; kept for its memory.
     contract: Vec<u8>,
@@ -102,7 +108,9 @@ impl Rater {
         let mut unshared = None;
         let terms = match self.shared.of(plain, catalogue)? {
             Some(terms) => terms,
-            None => unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain)?, catalogue, cycle)),
+            None => {
+                unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain, catalogue)?, catalogue, cycle))
+            }
         };
 
         let mut borrowed = self.memory.input.take(counters.len());
@@ -147,6 +155,7 @@ impl TermsCache {
         let key = (catalogue.hash, plain.until, plain.profile.hash, plain.first, day);
         if self.terms.len() >= PREPARED_MAX {
             self.terms.clear();
+            self.taxes.clear();
         }
         let terms = match self.terms.entry(key) {
             hashbrown::hash_map::Entry::Occupied(known) => known.into_mut(),
@@ -154,7 +163,22 @@ impl TermsCache {
         };
         let Some(terms) = terms else { return Ok(None) };
 
-        let hash = standard.map_or([0; 32], |standard| {
+        // Only the tax depends on the residence. It is swapped, so that countries do not multiply the prepared terms.
+        if let Some(contract) = terms.contract.as_mut().filter(|own| own.basis.residence != plain.residence)
+            && tax_rates_at(&catalogue.shared, plain.until).is_some()
+        {
+            let tax = match self.taxes.entry((catalogue.hash, plain.until, plain.profile.hash, plain.residence)) {
+                hashbrown::hash_map::Entry::Occupied(known) => known.into_mut(),
+                hashbrown::hash_map::Entry::Vacant(new) => {
+                    new.insert(compile(plain, catalogue)?.as_mut().and_then(shared_tax).cloned())
+                }
+            };
+            shared_tax(contract).into_iter().zip(tax).for_each(|(own, tax)| own.clone_from(tax));
+            contract.basis.residence = plain.residence;
+        }
+
+        let standard = standard.filter(|own| own.until.is_none_or(|until| plain.until < until));
+        let hash = standard.map_or(NO_OWN_CONTRACT, |standard| {
             let dates = self.dates.entry(since).or_insert_with(|| StartDates::of(since));
             standard.fill(&plain.name, dates, &mut self.contract);
             *blake3::hash(&self.contract).as_bytes()
@@ -164,13 +188,18 @@ impl TermsCache {
     }
 }
 
+fn shared_tax(contract: &mut Contract) -> Option<&mut Mechanism> {
+    let clause = contract.clauses.iter_mut().rfind(|own| own.id.as_str() == TAX_RATES_CLAUSE)?;
+    Some(&mut clause.mechanism).filter(|own| matches!(own, Mechanism::Tax(_)))
+}
+
 /// Prepares the terms under the placeholder, which no clause can name by chance.
 fn prepare(plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<Box<PreparedTerms>>, Refusal> {
     let named = |name: &str| PlainRoot { name: AccountId::new(name).expect("it is a name"), ..plain.clone() };
     let anybody = named(ANY_CUSTOMER);
-    let contract = compile(&anybody)?;
-    if plain.profile.contract.as_ref().is_some_and(|own| own.names_payer)
-        && let Some((mut renamed, other)) = contract.clone().zip(compile(&named("$other"))?)
+    let contract = compile(&anybody, catalogue)?;
+    if plain.profile.contract.as_ref().is_some_and(|own| own.names_payer || !catalogue.shared.is_empty())
+        && let Some((mut renamed, other)) = contract.clone().zip(compile(&named("$other"), catalogue)?)
     {
         let clauses = renamed.clauses_paid_by_root();
         renamed.assign(&other.root, other.hash, &clauses);
@@ -181,7 +210,14 @@ fn prepare(plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<Box<Prepar
     Ok(Some(Box::new(PreparedTerms::new(anybody.hierarchy(), contract, catalogue, plain.until))))
 }
 
-fn compile(plain: &PlainRoot) -> Result<Option<Contract>, Refusal> {
+/// The standard contract with the catalogue's shared terms.
+fn compile(plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<Contract>, Refusal> {
+    if !catalogue.shared.is_empty() {
+        let row = plain.row();
+        if let Some(merged) = row.merged_contract(plain.until, (row.contracts.first(), plain.residence), catalogue)? {
+            return Ok(Some(merged));
+        }
+    }
     plain.contract().map(|own| own.compile()).transpose()
 }
 

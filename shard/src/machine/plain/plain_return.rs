@@ -30,7 +30,7 @@ const BALANCES_MAX: usize = 200;
 
 impl RootRow {
     /// The flag is missing where machine version 1, late usage or a close made it an exception.
-    fn was_imported(&self) -> bool {
+    pub(in crate::machine) fn was_imported(&self) -> bool {
         self.is_imported
             || self.plain_until > self.hierarchy.first
             || self.document == NO_DOCUMENT && self.jobs.is_empty()
@@ -79,6 +79,7 @@ impl RootRow {
             catalogue: self.catalogue,
             first: *first,
             day,
+            residence: self.residence,
             until: self.cycles.open,
             cut: None,
             bills: chain.count as u32,

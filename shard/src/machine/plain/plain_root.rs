@@ -14,6 +14,7 @@ use crate::account::document::{Close, Grace};
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
+use crate::base::residence::Residence;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::standard::StandardContract;
@@ -87,9 +88,9 @@ pub struct PlainCut {
 
 impl PlainCut {
     /// The versions of a customer with that version and hash of a contract.
-    pub(super) fn inputs(&self, contract: Option<(u32, Hash)>) -> Inputs {
+    pub(super) fn inputs(&self, contract: Option<(u32, Hash)>, residence: Residence) -> Inputs {
         let PlainCut { catalogue_version, catalogue_hash, machine, .. } = *self;
-        Inputs { catalogue_version, catalogue_hash, contract, machine }
+        Inputs { catalogue_version, catalogue_hash, contract, residence, machine }
     }
 }
 
@@ -103,6 +104,8 @@ pub struct PlainRoot {
     /// Its first cycle, and the day in it on which it begins, from 1.
     pub first: CycleId,
     pub day: u8,
+    /// As in [`RootRow`]. It does not change while a cycle is cut.
+    pub residence: Residence,
     /// The oldest cycle that is not issued.
     pub until: CycleId,
     /// Of that cycle, while its bill is being made.
@@ -220,6 +223,7 @@ impl PlainRoot {
             halted: None,
             plain_until: self.until,
             is_imported: documents.is_some(),
+            residence: self.residence,
         }
     }
 
@@ -250,7 +254,7 @@ impl PlainRoot {
             index: cut.index,
             at: cut.at,
             ended_grace: cut.at.0 < cycle.end().0.saturating_add(self.profile.grace.nanoseconds()),
-            inputs: Arc::new(cut.inputs(contract.map(|own| (own.version, own.hash)))),
+            inputs: Arc::new(cut.inputs(contract.map(|own| (own.version, own.hash)), self.residence)),
             postings: Vec::new(),
             phase: Phase::Closing,
             late_archives: Vec::new(),

@@ -1,0 +1,24 @@
+//! The facts about a customer that decide which shared terms it gets.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::residence::Residence;
+use crate::contract::document_clause::is_default;
+
+/// A bill records the facts that it used. With the contract and the catalogue, they give the bill's terms again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TermsBasis {
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub residence: Residence,
+    /// Set if the contract was imported as a copy of a standard contract, so that it follows the shared contract of
+    /// the same name. Holds the ids of the clauses that were added, changed or removed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overrides: Option<Vec<String>>,
+}
+
+impl TermsBasis {
+    pub fn is_empty(&self) -> bool {
+        is_default(self)
+    }
+}

@@ -1,0 +1,152 @@
+//! Validates the shared contracts and tax rates of a catalogue.
+
+use std::collections::BTreeSet;
+
+use super::document::{SharedContractDocument, TaxRatesDocument};
+use super::merge::is_shareable;
+use crate::account::document::{Close, Grace};
+use crate::account::tree::Hierarchy;
+use crate::base::e_invoice::is_country;
+use crate::base::id::{AccountId, check_name};
+use crate::base::problem::{DocumentPath, PathPart, Problem, Problems};
+use crate::base::work::{CHECK_STEPS_MAX, Work};
+use crate::contract::compile::compile;
+use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
+use crate::contract::standard::STANDARD_BYTES_MAX;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::shared_terms::{SharedKind, SharedTerms};
+
+/// Versions of all shared contracts and tax rates of one catalogue.
+pub const SHARED_VERSIONS_MAX: usize = 1_000;
+
+/// The problems of a catalogue's shared terms.
+pub fn check_catalogue(catalogue: &Catalogue) -> Vec<Problem> {
+    let (all, path, mut problems) = (&catalogue.shared, DocumentPath::top().key("shared"), Problems::default());
+    if all.len() > SHARED_VERSIONS_MAX {
+        let message = format!("the catalogue has more than {SHARED_VERSIONS_MAX} versions of shared terms");
+        problems.error(&path, message, "put terms that few customers share into their own contracts");
+        return problems.into_vec();
+    }
+    if !all.is_empty() && !catalogue.not_for.is_empty() {
+        let message = "the customers in `not_for` keep the shared contracts and tax rates of their catalogue version";
+        problems.warning(&path, message, "change their terms in their own contracts");
+    }
+
+    let (work, mut found) = (Work::checking(CHECK_STEPS_MAX), Vec::new());
+    for (index, terms) in all.iter().enumerate() {
+        let (previous, path) = (all[..index].last(), path.index(index));
+        if previous.is_some_and(|previous| previous.key() >= terms.key()) {
+            let message = format!("the version of {terms} for {} is listed twice or out of order", terms.effective);
+            problems.error(&path.key("effective"), message, "keep one version for each cycle, oldest first");
+        }
+        if terms.catalogue != catalogue.name {
+            let message = format!("this entry is for catalogue '{}'", terms.catalogue);
+            problems.error(&path.key("catalogue"), message, format!("set `catalogue: {}`", catalogue.name));
+        }
+
+        // A replaced version may name SKUs that are gone.
+        if all.get(index + 1).is_some_and(|next| next.name == terms.name && next.effective <= catalogue.effective) {
+            continue;
+        }
+        if let Some(previous) = previous.filter(|own| own.name == terms.name && terms.effective >= catalogue.effective)
+        {
+            warn_of_initial_terms(previous, terms, &path, &mut problems);
+        }
+        let prefix = [PathPart::Key("shared".into()), PathPart::Index(index)];
+        let in_list = |problem: Problem| Problem { path: [&prefix[..], &problem.path].concat(), ..problem };
+        found.extend(check_within(terms, Some(catalogue), &work).into_iter().map(in_list));
+    }
+    [problems.into_vec(), found].concat()
+}
+
+/// The problems of one version, as far as they can be found without its catalogue.
+pub fn check_alone(terms: &SharedTerms) -> Vec<Problem> {
+    check_within(terms, None, &Work::checking(CHECK_STEPS_MAX))
+}
+
+fn warn_of_initial_terms(previous: &SharedTerms, terms: &SharedTerms, path: &DocumentPath, problems: &mut Problems) {
+    for field in ["subscriptions", "bill_to"] {
+        if previous.fields.get(field) != terms.fields.get(field) {
+            let message = format!("the changed `{field}` of {terms} will apply only to new customers");
+            let help = "to change a price for existing subscribers, apply a new version of the plan or the catalogue";
+            problems.warning(&path.key(field), message, help);
+        }
+    }
+}
+
+/// Checks a version as the contract of a customer who starts with it.
+fn check_within(terms: &SharedTerms, catalogue: Option<&Catalogue>, work: &Work) -> Vec<Problem> {
+    let (anybody, mut problems) = (AccountId::new(ANY_CUSTOMER).expect("it is a name"), Problems::default());
+    let contract = match terms.kind {
+        _ if terms.canonical().len() > STANDARD_BYTES_MAX => {
+            Err(format!("a version of {terms} can have at most {STANDARD_BYTES_MAX} bytes; shorten it"))
+        }
+        SharedKind::SharedContract => {
+            SharedContractDocument::read(terms, ANY_CUSTOMER).map(|own| as_contract(own, &mut problems))
+        }
+        SharedKind::TaxRates => TaxRatesDocument::read(terms).map(|own| {
+            check_conditions(&own, &mut problems);
+            let clauses = vec![own.clause(&|_| true)];
+            ContractDocument { clauses, ..ContractDocument::empty(&anybody, own.effective, own.effective) }
+        }),
+    };
+    let Ok(contract) = contract.map_err(|why| problems.refuse(&DocumentPath::top(), why)) else {
+        return problems.into_vec();
+    };
+
+    let hierarchy = Hierarchy::single(&anybody, &terms.catalogue, terms.effective, Close::Manual, Grace::default());
+    let (compiled, mut found) = compile(&contract, catalogue, Some(&hierarchy), work);
+    found.extend(compiled.iter().flat_map(|own| crate::contract::ineffective::check(&contract, own, catalogue)));
+    if terms.kind == SharedKind::TaxRates {
+        // The rates are at the top of their document, not in `clauses[0]`.
+        found.iter_mut().for_each(|problem| drop(problem.path.drain(..problem.path.len().min(2))));
+    }
+    [problems.into_vec(), found].concat()
+}
+
+fn as_contract(shared: SharedContractDocument, problems: &mut Problems) -> ContractDocument {
+    let top = DocumentPath::top();
+    if let Err(error) = check_name("shared contract", &shared.name) {
+        problems.refuse(&top.key("name"), error);
+    }
+    for (index, clause) in shared.clauses.iter().enumerate().filter(|(_, clause)| !is_shareable(clause)) {
+        let message = format!(
+            "clause {} cannot be shared, because it has a commitment, a prepayment, contract years, or `from` or `to`",
+            clause.id()
+        );
+        let help = "remove the clause here; a customer's own contract can have it, and imported customers keep theirs";
+        problems.error(&top.key("clauses").index(index), message, help);
+    }
+    let mut contract = shared.template();
+    contract.subscriptions.iter_mut().for_each(|own| own.from = shared.effective.start());
+    ContractDocument { extends: None, effective: shared.effective, clauses: shared.clauses, ..contract }
+}
+
+fn check_conditions(document: &TaxRatesDocument, problems: &mut Problems) {
+    let (rates, path) = (&document.rates, DocumentPath::top().key("rates"));
+    let mut covered = BTreeSet::new();
+    for (index, rate) in rates.iter().enumerate() {
+        let path = path.index(index);
+        if let Some(country) = rate.countries.iter().find(|country| !is_country(country)) {
+            let message = format!("'{country:.40}' is not a country code");
+            problems.error(&path.key("countries"), message, "use ISO 3166 codes in capitals, such as DE, GB and GR");
+        }
+        if index + 1 == rates.len() && rate.has_conditions() {
+            let help = "add a last rate without `countries` and `has_tax_id`; its `percent` can be 0";
+            problems.error(&path, "customers in other countries, or without a country, would have no tax rate", help);
+        }
+
+        // `None` stands for every country.
+        let countries = rate.countries.iter().map(Some).chain(rate.countries.is_empty().then_some(None));
+        let customers = countries.flat_map(|country| [(country, false), (country, true)]);
+        let customers: Vec<_> = customers.filter(|(_, has)| rate.has_tax_id.is_none_or(|own| own == *has)).collect();
+        let is_hidden = customers.iter().all(|own| covered.contains(own) || covered.contains(&(None, own.1)));
+        if is_hidden {
+            let message = format!("tax rate '{:.40}' never applies, because earlier rates match first", rate.name);
+            problems.error(&path, message, "list the specific rates first, and end with one rate for all others");
+        }
+        if rate.scope == Default::default() {
+            covered.extend(customers);
+        }
+    }
+}

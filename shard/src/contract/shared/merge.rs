@@ -1,0 +1,160 @@
+//! Merges a customer's contract with the shared terms of its catalogue. Rating, printing and verification all use the
+//! merged contract, so its rules can never change for a released machine version.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
+
+use super::basis::TermsBasis;
+use super::document::{SharedContractDocument, TAX_RATES_CLAUSE, TaxRatesDocument};
+use crate::base::hash::Hash;
+use crate::base::id::AccountId;
+use crate::base::party::BillToDocument;
+use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::time::{CycleId, CycleOrDay};
+use crate::contract::document::{ClauseDocument, ContractDocument};
+use crate::contract::document_scope::LadderPeriod;
+use crate::contract::terms::Contract;
+use crate::pricing::shared_terms::{SharedTerms, contract_at, tax_rates_at};
+
+/// A bill names this hash if the customer has shared terms but no contract of its own.
+pub const NO_OWN_CONTRACT: Hash = [0; 32];
+
+/// The inputs that give a customer's terms in one cycle.
+#[derive(Clone, Copy)]
+pub struct TermsSource<'a> {
+    pub customer: &'a AccountId,
+    /// The customer's first cycle.
+    pub first: CycleId,
+    pub cycle: CycleId,
+    pub own: Option<&'a ContractDocument>,
+    pub shared: &'a [SharedTerms],
+    pub basis: &'a TermsBasis,
+}
+
+impl TermsSource<'_> {
+    /// The merged contract, ready for rating. It keeps the hash of the customer's own contract. `None` if no shared
+    /// terms apply.
+    pub fn compile(&self) -> Result<Option<Contract>, Refusal> {
+        let Some((document, basis)) = self.merge()? else { return Ok(None) };
+        let contract = Contract::read(&document).map_err(|problems| refusal_of(&problems))?;
+        let hash = self.own_in_force().map_or(NO_OWN_CONTRACT, |own| *blake3::hash(&own.canonical()).as_bytes());
+        Ok(Some(Contract { hash, basis, ..contract }))
+    }
+
+    /// The merged document, and the part of the basis that it used. `None` if no shared terms apply.
+    pub fn merge(&self) -> Result<Option<(ContractDocument, TermsBasis)>, Refusal> {
+        let own = self.own_in_force();
+        let name = own.and_then(|own| own.extends.as_ref().or(self.basis.overrides.as_ref().and(own.name.as_ref())));
+        let contract = name.and_then(|name| contract_at(self.shared, name, self.cycle));
+        let tax_rates = tax_rates_at(self.shared, self.cycle);
+        if contract.is_none() && tax_rates.is_none() {
+            return Ok(None);
+        }
+
+        let unreadable = |why: String| Refusal::new(Reason::InvalidDocument, why);
+        let mut used = TermsBasis::default();
+        let mut document =
+            own.cloned().unwrap_or_else(|| ContractDocument::empty(self.customer, self.first, self.first));
+        if let Some(terms) = contract {
+            let shared = SharedContractDocument::read(terms, self.customer.as_str()).map_err(unreadable)?;
+            used.overrides = self.basis.overrides.clone().filter(|_| document.extends.is_none());
+            self.add_clauses(&mut document, shared, used.overrides.as_deref());
+        }
+        if let Some(terms) = tax_rates {
+            used.residence = self.basis.residence;
+            self.add_tax(&mut document, &TaxRatesDocument::read(terms).map_err(unreadable)?);
+        }
+        Ok(Some((document, used)))
+    }
+
+    fn own_in_force(&self) -> Option<&ContractDocument> {
+        self.own.filter(|own| own.effective <= self.cycle && own.until.is_none_or(|until| self.cycle < until))
+    }
+
+    /// Shared clauses come first. A customer's clause with the same id takes the place of the shared one.
+    fn add_clauses(
+        &self,
+        document: &mut ContractDocument,
+        shared: SharedContractDocument,
+        overrides: Option<&[String]>,
+    ) {
+        let is_overridden = |id: &str| overrides.is_some_and(|ids| ids.iter().any(|own| own == id));
+        let mut own = std::mem::take(&mut document.clauses);
+        own.retain(|clause| overrides.is_none() || is_overridden(clause.id()) || !is_shareable(clause));
+
+        // Two taxes would add up, and a bill has one currency. The customer's own therefore win under any id.
+        let is_sole = |clause: &&ClauseDocument| {
+            matches!(clause, ClauseDocument::Tax(_) | ClauseDocument::Currency(_))
+                && self.covers_cycle(clause)
+                && shared.clauses.iter().all(|other| other.id() != clause.id())
+        };
+        let replaced: Vec<_> = own.iter().filter(is_sole).map(discriminant).collect();
+
+        for mut clause in shared.clauses {
+            if let Some(position) = own.iter().position(|other| other.id() == clause.id()) {
+                document.clauses.push(own.remove(position));
+                continue;
+            }
+            // A version needs no exchange rates for the cycles before it.
+            if let ClauseDocument::Currency(currency) = &mut clause {
+                currency.effective.get_or_insert(CycleOrDay::Cycle(shared.effective));
+            }
+            if !is_overridden(clause.id())
+                && !replaced.contains(&discriminant(&clause))
+                && has_cycles(&clause, document)
+            {
+                document.clauses.push(clause);
+            }
+        }
+        document.clauses.append(&mut own);
+    }
+
+    fn add_tax(&self, document: &mut ContractDocument, rates: &TaxRatesDocument) {
+        let is_tax = |clause: &ClauseDocument| matches!(clause, ClauseDocument::Tax(_)) && self.covers_cycle(clause);
+        if document.clauses.iter().any(|clause| is_tax(clause) || clause.id() == TAX_RATES_CLAUSE) {
+            return;
+        }
+
+        // As on the invoice, `bill_to` supplies the fields that the profile leaves unset.
+        let (profile, bill_to) = (self.basis.residence, BillToDocument::of(&document.bill_to, self.customer));
+        let country = profile.country().or_else(|| bill_to?.country.clone());
+        let has_tax_id = profile.has_tax_id() || bill_to.is_some_and(|own| own.tax_id.is_some());
+        document.clauses.push(rates.clause(&|rate| rate.is_for(country.as_deref(), has_tax_id)));
+    }
+
+    fn covers_cycle(&self, clause: &ClauseDocument) -> bool {
+        let start = |bound: CycleOrDay| bound.day().unwrap_or_else(|| bound.first().start());
+        let heading = clause.heading();
+        heading.effective.is_none_or(|from| start(from) < self.cycle.end())
+            && heading.until.is_none_or(|until| self.cycle.start() < start(until))
+    }
+}
+
+/// False for a clause that ends before the contract starts, or starts after it ends.
+fn has_cycles(clause: &ClauseDocument, contract: &ContractDocument) -> bool {
+    let heading = clause.heading();
+    let first = heading.effective.map_or(contract.effective, CycleOrDay::first);
+    heading.until.map(CycleOrDay::after).or(contract.until).is_none_or(|until| first < until)
+}
+
+/// Whether a clause can change for many customers without a look at each one's balances and dates.
+pub(super) fn is_shareable(clause: &ClauseDocument) -> bool {
+    match clause {
+        ClauseDocument::Commitment(_) | ClauseDocument::UsageCommitment(_) | ClauseDocument::Prepayment(_) => false,
+        ClauseDocument::PrivateRate(own) => own.period != Some(LadderPeriod::ContractYear),
+        ClauseDocument::Volume(own) => own.period != LadderPeriod::ContractYear,
+        ClauseDocument::PercentFee(own) => own.from.or(own.to).is_none(),
+        ClauseDocument::Minimum(own) => own.from.or(own.to).is_none(),
+        ClauseDocument::Maximum(own) => own.from.or(own.to).is_none(),
+        _ => true,
+    }
+}
+
+/// [`TermsBasis::overrides`] for the `current` contract of a customer who was imported with the `original` one.
+pub fn overrides(original: &ContractDocument, current: &ContractDocument) -> Option<Vec<String>> {
+    original.name.as_ref().filter(|_| original.name == current.name)?;
+    let [before, after] =
+        [original, current].map(|own| BTreeMap::from_iter(own.clauses.iter().map(|clause| (clause.id(), clause))));
+    let ids: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect();
+    Some(ids.into_iter().filter(|id| before.get(id) != after.get(id)).map(str::to_owned).collect())
+}

@@ -1,0 +1,82 @@
+//! The state that links a customer to the shared terms of its catalogue.
+
+use super::root_row::{ContractVersion, RootRow};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::residence::Residence;
+use crate::base::time::CycleId;
+use crate::billing::invoicing::cycle::Inputs;
+use crate::contract::document::ContractDocument;
+use crate::contract::shared::basis::TermsBasis;
+use crate::contract::shared::merge::{TermsSource, overrides};
+use crate::contract::terms::Contract;
+use crate::machine::state::LiveSlot;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::shared_terms::SharedTerms;
+
+impl LiveSlot {
+    /// Records the country and tax id of a customer's profile for the cycles that are not cut yet.
+    pub(in crate::machine) fn set_residence(&mut self, number: u32, residence: Residence) {
+        match self.data.roots[number].plain() {
+            Some(plain) if plain.residence == residence => (),
+            Some(plain) if plain.cut.is_none() => self.data.roots.change_plain(number, |own| own.residence = residence),
+            // A full row keeps the earlier residence with the cut cycle.
+            _ => self.row_mut(number).residence = residence,
+        }
+    }
+}
+
+impl RootRow {
+    /// Whether only its lack of documents shows that it was imported. The first document would hide that.
+    pub(in crate::machine) fn lacks_import_mark(&self) -> bool {
+        !self.is_imported && self.plain_until == self.hierarchy.first && self.was_imported()
+    }
+
+    /// The facts that select the shared terms for one of the customer's contract versions.
+    pub fn terms_basis(&self, own: Option<&ContractDocument>, residence: Residence) -> TermsBasis {
+        let overrides = own.filter(|own| own.name.is_some() && self.was_imported()).and_then(|own| {
+            let original =
+                self.contracts.iter().find(|own| own.version == 1 && own.effective == self.hierarchy.first)?;
+            overrides(&ContractDocument::from_json(&original.document).ok()?, own)
+        });
+        TermsBasis { residence, overrides }
+    }
+
+    /// A cycle's contract with the shared terms of its catalogue. `None` if none apply.
+    pub(in crate::machine) fn merged_contract(
+        &self,
+        cycle: CycleId,
+        own: (Option<&ContractVersion>, Residence),
+        catalogue: &Catalogue,
+    ) -> Result<Option<Contract>, Refusal> {
+        if catalogue.shared.is_empty() {
+            return Ok(None);
+        }
+        self.with_source(cycle, own, &catalogue.shared, |source| source.compile())
+    }
+
+    /// The contract that a cycle has under some inputs, with any `shared` terms.
+    pub(in crate::machine) fn contract_under(
+        &self,
+        cycle: CycleId,
+        inputs: &Inputs,
+        shared: &[SharedTerms],
+    ) -> Result<Option<ContractDocument>, Refusal> {
+        let own = self.contracts.iter().find(|own| inputs.contract.is_some_and(|(version, _)| version == own.version));
+        self.with_source(cycle, (own, inputs.residence), shared, |source| {
+            Ok(source.merge()?.map(|(document, _)| document).or_else(|| source.own.cloned()))
+        })
+    }
+
+    fn with_source<T>(
+        &self,
+        cycle: CycleId,
+        (own, residence): (Option<&ContractVersion>, Residence),
+        shared: &[SharedTerms],
+        read: impl FnOnce(TermsSource<'_>) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let unreadable = |error| Refusal::new(Reason::InvalidDocument, format!("a contract cannot be read: {error}"));
+        let own = own.map(|own| ContractDocument::from_json(&own.document)).transpose().map_err(unreadable)?;
+        let (customer, first, own) = (&self.hierarchy.root, self.hierarchy.first, own.as_ref());
+        read(TermsSource { customer, first, cycle, own, shared, basis: &self.terms_basis(own, residence) })
+    }
+}

@@ -11,6 +11,7 @@ pub const FIRST: &str = "2026-01";
 
 const SERVICES: [&str; 4] = ["compute", "storage", "requests", "transfer"];
 const REGIONS: [&str; 2] = ["eu", "us"];
+pub const TAX_PERCENT: i128 = 20;
 const TAX: &str = r#"{ id: vat, mechanism: tax, rates: [{ name: VAT, percent: "20" }] }"#;
 
 /// Name, monthly fee in cents, and included calls.
@@ -81,6 +82,13 @@ impl Population {
         contracts.map(|(name, more)| format!("name: {name}\nclauses: [{TAX}{more}]")).into()
     }
 
+    /// Versions of all contracts with another tax rate, to follow the catalogue in its file.
+    pub fn tax_change(self, percent: i128) -> String {
+        let head = format!("\n---\nkind: SharedContract\ncatalogue: list\neffective: {FIRST}\n");
+        let tax = TAX.replace(&TAX_PERCENT.to_string(), &percent.to_string());
+        self.contracts().iter().map(|contract| head.clone() + &contract.replace(TAX, &tax)).collect()
+    }
+
     pub fn contract_of(self, customer: u32) -> &'static str {
         match (self, customer % 20) {
             (Population::Saas, _) if customer.is_multiple_of(3) => "pro",
@@ -109,9 +117,9 @@ impl Population {
     }
 
     /// A customer's first bill in cents, and by how many cents rounding in another currency may change it.
-    pub fn first_bill(self, customer: u32) -> (i128, i128) {
+    pub fn first_bill(self, customer: u32, tax_percent: i128) -> (i128, i128) {
         let (used, contract) = (quantities(customer, 1), self.contract_of(customer));
-        let taxed = |net: i128| net + (2 * net + 5) / 10;
+        let taxed = |net: i128| net + (tax_percent * net + 50) / 100;
         if self == Population::Saas {
             let (_, fee, included) = PLANS[usize::from(contract == "pro")];
             return (taxed(fee) + taxed(10 * (used.iter().sum::<i128>() - included).max(0)), 0);

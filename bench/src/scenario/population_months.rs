@@ -29,7 +29,7 @@ use reckoner_shard::usage::series::SeriesKey;
 use super::bill_run::{Probe, bytes_in, parts};
 use super::closes::close_all;
 use super::ingest::apply;
-use super::population::{FIRST, Population, quantities};
+use super::population::{FIRST, Population, TAX_PERCENT, quantities};
 use crate::nodes::Process;
 use crate::process;
 
@@ -53,6 +53,9 @@ pub struct Options {
     /// Send usage during each close, and report how long it waits
     #[arg(long)]
     pub probe: bool,
+    /// After the import, change the tax rate of all customers to this percentage
+    #[arg(long, value_name = "PERCENT")]
+    pub tax_change: Option<u8>,
 }
 
 /// One node with its customers.
@@ -65,7 +68,8 @@ struct CustomerBase {
 
 /// Prints a line for each step.
 pub async fn run(options: &Options) -> Result<()> {
-    let (Options { population, customers, months, reports, probe }, folder) = (options.clone(), tempfile::tempdir()?);
+    let (Options { population, customers, months, reports, probe, tax_change }, folder) =
+        (options.clone(), tempfile::tempdir()?);
     let node = Process::start(folder.path().join("node"), "127.0.0.1:0", &[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
     let base = CustomerBase { population, customers, node, client: client.with_deadline(Duration::from_secs(120)) };
@@ -75,6 +79,11 @@ pub async fn run(options: &Options) -> Result<()> {
     println!("{:<18}{}", "step", header.map(|name| format!("{name:>11}")).concat());
 
     base.step("import", base.import()).await?;
+    let tax_percent = tax_change.map_or(TAX_PERCENT, i128::from);
+    if tax_change.is_some() {
+        let documents = population.catalogue(population.cents()) + &population.tax_change(tax_percent);
+        base.step("tax change", apply(&base.client, "tax", documents)).await?;
+    }
     let mut cycle: CycleId = FIRST.parse()?;
     for month in 1..=months {
         let has_reports = reports && month == months;
@@ -91,7 +100,7 @@ pub async fn run(options: &Options) -> Result<()> {
             println!("  usage waited meanwhile: {}", probe.end().await?);
         }
         if month == 1 {
-            base.check_first_bills(cycle).await?;
+            base.check_first_bills(cycle, tax_percent).await?;
         }
         if has_reports {
             base.step("summary", base.summary(cycle, false)).await?;
@@ -161,11 +170,12 @@ impl CustomerBase {
         Ok(())
     }
 
-    async fn check_first_bills(&self, cycle: CycleId) -> Result<()> {
+    async fn check_first_bills(&self, cycle: CycleId, tax_percent: i128) -> Result<()> {
         for number in (0..SAMPLE).map(|at| at * (self.customers / SAMPLE) / 20 * 20 + at % 20) {
             let bills = self.client.list_bills(&name(number)?, None, Some(cycle)).await?;
             let payable: Money = bills.first().context("a customer has no bill")?.payable.parse()?;
-            let (cents, (expected, slack)) = (payable.0 / (Money::ONE.0 / 100), self.population.first_bill(number));
+            let (cents, (expected, slack)) =
+                (payable.0 / (Money::ONE.0 / 100), self.population.first_bill(number, tax_percent));
             ensure!((cents - expected).abs() <= slack, "c{number} owes {cents} cents, not {expected}");
         }
         Ok(())

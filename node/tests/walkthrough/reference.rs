@@ -73,10 +73,14 @@ fn commands_are_those_of_the_help() {
 fn fields_are_those_of_the_schemas() {
     let opening = "# Field reference\n\nThis page lists every field of each kind of document, as `reckoner schema` \
                    describes it.\n[Model common prices](recipes.md) has examples.\n";
-    let mut titles = Default::default();
-    let kinds = ["Catalogue", "Plan", "Hierarchy", "Contract", "SharedContract", "TaxRates"].map(|kind| {
-        fields::chapter(kind, &serde_json::from_str(&reckoner(&["schema", kind])).expect("JSON"), &mut titles)
-    });
+    let chapters = |kinds: &[&str]| {
+        // The kinds of one group share the sections of their common objects.
+        let mut titles = Default::default();
+        let schema = |kind| serde_json::from_str(&reckoner(&["schema", kind])).expect("JSON");
+        kinds.iter().map(|kind| fields::chapter(kind, &schema(kind), &mut titles)).collect::<String>()
+    };
+    let kinds =
+        [&["Catalogue"][..], &["Plan"], &["Hierarchy"], &["Contract", "SharedContract", "TaxRates"]].map(chapters);
     check_generated("docs/pricing/fields.md", &format!("{opening}{}", kinds.concat()));
 }
 

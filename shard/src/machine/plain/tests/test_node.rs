@@ -67,6 +67,11 @@ pub const METERS: [&str; 6] = ["daily", "peak", "users", "level", "each", "yearl
 
 /// Bytes with free units and tiers, a meter of each other kind, a fee of 30 a month, and two plans with allowances.
 pub fn prices(effective: &str, rate: &str) -> Catalogue {
+    prices_with(effective, rate, json!([]))
+}
+
+/// The same with shared contracts and tax rates.
+pub fn prices_with(effective: &str, rate: &str, shared: serde_json::Value) -> Catalogue {
     let mut meters = [
         json!({"bucket": "day", "scale": 0}),
         json!({"aggregation": "maximum", "bucket": "hour", "scale": 0}),
@@ -93,6 +98,7 @@ pub fn prices(effective: &str, rate: &str) -> Catalogue {
 
     let mut document = document(effective, rate, &[]);
     document["meters"].as_array_mut().unwrap().extend(meters);
+    document["shared"] = shared;
     document["skus"] = skus.into();
     document["prices"] = json!([
         {"id": "p", "model": "graduated", "free_units": "10", "tiers": tiers},

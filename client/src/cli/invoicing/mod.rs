@@ -14,5 +14,6 @@ mod payer;
 pub mod printed;
 pub mod simulate;
 mod summary;
+mod total_effect;
 mod unpriced;
 pub mod verify;

@@ -42,9 +42,9 @@ pub struct Simulate {
     pub cycle: Option<CycleId>,
     /// Fetch this billing cycle's actual usage from the cluster, price it with the local files, and compare the result
     /// with the cycle's bills
-    #[arg(long, value_name = "CYCLE", requires = "customer")]
+    #[arg(long, value_name = "CYCLE")]
     pub against: Option<CycleId>,
-    /// Customer whose actual usage is priced in the simulation. Requires --against
+    /// Customer whose actual usage is priced in the simulation. Requires --against. Defaults to all customers
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
     pub customer: Option<AccountId>,
     /// Previously issued bills, oldest first, as printed by 'bills show -o json' or 'simulate -o json'. Amounts already
@@ -83,8 +83,9 @@ struct SimulateReport {
 pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
         (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
+        (Some(cycle), None, ..) => super::total_effect::run(&arguments.files, cycle, globals, out).await,
         (_, _, Some(cycle), usage) => of_files(arguments, cycle, usage.as_deref(), out),
-        _ => Err(Error::invalid("'simulate' requires either --cycle, or both --against and --customer")),
+        _ => Err(Error::invalid("'simulate' requires either --cycle or --against")),
     }
 }
 

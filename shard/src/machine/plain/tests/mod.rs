@@ -4,5 +4,6 @@ mod equivalence_test;
 mod numbering_test;
 mod plain_test;
 mod return_test;
+mod shared_terms_test;
 mod test_node;
 mod v1_test;

@@ -12,6 +12,7 @@ pub mod packed;
 pub mod party;
 pub mod payment_terms;
 pub mod problem;
+pub mod profile;
 pub(crate) mod protobuf;
 pub mod refusal;
 pub mod residence;

@@ -14,8 +14,8 @@ pub const PAYMENT_DAYS_DEFAULT: u32 = 30;
 const PAYMENT_DAYS_MAX: u32 = 366;
 
 /// Bytes of a name, a line or a word: each fits a line or two of a page.
-const TEXT_BYTES_MAX: usize = 300;
-const LINES_MAX: usize = 8;
+pub(super) const TEXT_BYTES_MAX: usize = 300;
+pub(super) const LINES_MAX: usize = 8;
 const LANGUAGES_MAX: usize = 64;
 
 /// 64 kB in base 64: the logo is in every printed bill.
@@ -238,6 +238,16 @@ impl BillToDocument {
     /// The entry that holds for a payer.
     pub fn of<'a>(all: &'a [BillToDocument], payer: &AccountId) -> Option<&'a BillToDocument> {
         all.iter().find(|own| own.payer.as_ref() == Some(payer)).or(all.iter().find(|own| own.payer.is_none()))
+    }
+
+    /// The entries of a stored contract, without parsing its clauses.
+    pub(crate) fn in_contract(json: &[u8]) -> Vec<BillToDocument> {
+        #[derive(Deserialize)]
+        struct ContractParties {
+            #[serde(default)]
+            bill_to: Vec<BillToDocument>,
+        }
+        serde_json::from_slice::<ContractParties>(json).map(|contract| contract.bill_to).unwrap_or_default()
     }
 
     /// Tells what is wrong with the entries of a contract.

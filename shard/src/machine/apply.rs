@@ -120,6 +120,7 @@ impl State {
                 Ok(done)
             }
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
+            Command::UpdateProfile { root, change } => self.update_profile(root, change),
             Command::ActivateCatalogue { name, version, hash, effective } => {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
                 let (version, not_for) = (*version, compiled.not_for.clone());
@@ -229,6 +230,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()
         }
         Command::Cut { root, .. }
+        | Command::UpdateProfile { root, .. }
         | Command::RecallCycle { root, .. }
         | Command::StartBillingRun { root, .. }
         | Command::HandOverLevels { root, .. } => {

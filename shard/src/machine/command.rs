@@ -8,6 +8,7 @@ use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::money::Money;
+use crate::base::profile::ProfileChange;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Inputs, Posting};
@@ -49,6 +50,8 @@ pub enum Command {
     AmendContract { document: Vec<u8>, replaces: Hash, event: Option<Box<EventKind>> },
     /// Creates plain customers, in any slots of the shard.
     Enrol(Enrolment),
+    /// Changes some fields of a customer's profile.
+    UpdateProfile { root: AccountId, change: Box<ProfileChange> },
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,
     /// nothing that would change that happens until it does, until the same is no longer held, or for a day.
     HoldCatalogue {
@@ -138,6 +141,10 @@ pub struct Enrolment {
     pub first: CycleId,
     /// Each with the day of that cycle on which it begins, from 1.
     pub customers: Vec<(AccountId, u8)>,
+    /// Empty, or the profile fields of each customer. From machine version 2 on.
+    pub profiles: Vec<ProfileChange>,
+    /// The caller gave no start date, so an existing customer matches with any. From machine version 2 on.
+    pub is_start_implied: bool,
 }
 
 /// One customer's stored cycle.

@@ -12,7 +12,7 @@ mod receivables;
 #[cfg(test)]
 mod tests;
 
-pub use customers::{amendment, catalogues, enrolment, hierarchies, roots};
+pub use customers::{amendment, catalogues, enrolment, hierarchies, profiles, roots};
 pub use encoding::{codec, snapshot, wire, wire_pages, wire_plain, wire_state};
 pub use invoicing::{archive, billing_runs, contents, cycles, due, fold_source, history};
 pub use metering::{epochs, ingest, producers, sealing};

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
+use super::customers::profile_table::ProfileTable;
 pub use super::customers::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
 use super::customers::roots::Roots;
 use super::encoding::wire_state;
@@ -160,6 +161,7 @@ pub struct SlotData {
     /// By catalogue number.
     pub catalogues: Arc<Vec<CatalogueName>>,
     pub roots: Roots,
+    pub(super) customer_profiles: ProfileTable,
     pub counters: Counters,
     /// What was counted, so that it counts once.
     pub deduplication: Deduplication,
@@ -201,6 +203,7 @@ impl SlotData {
             meters: Arc::default(),
             catalogues: Arc::default(),
             roots: Roots::default(),
+            customer_profiles: ProfileTable::default(),
             counters: Counters::default(),
             deduplication: Deduplication::default(),
             homes: SortedMap::default(),
@@ -256,6 +259,7 @@ impl SlotData {
             meters: self.meters.clone(),
             catalogues: self.catalogues.clone(),
             roots: self.roots.freeze(),
+            customer_profiles: self.customer_profiles.clone(),
             counters: self.counters.freeze(),
             deduplication: self.deduplication.freeze(),
             homes: self.homes.clone(),

@@ -10,9 +10,11 @@ use super::versions::check_balances;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
+use crate::base::profile::{CustomerProfile, ProfileChange};
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::DAY;
 use crate::base::work::Work;
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
 use crate::contract::standard::StandardContract;
 use crate::contract::terms::Contract;
@@ -34,12 +36,19 @@ const CHECK_STEPS_MAX: u64 = 500_000;
 impl State {
     /// Refused as a whole where the terms are wrong; else each customer is created, is there already, or is refused.
     pub(in crate::machine) fn enrol(&mut self, enrolment: &Enrolment, generation: u32) -> Result<Done, Refusal> {
+        if enrolment.is_start_implied || !enrolment.profiles.is_empty() {
+            self.check_has_profiles()?;
+        }
         let (profile, automatic) = self.profile_of(enrolment)?;
         let (first, mut same, mut refused) = (enrolment.first, Vec::new(), Vec::new());
         let days = (first.end().0 - first.start().0) / DAY;
         for (at, (name, day)) in (0..).zip(&enrolment.customers) {
             let is_new = match (1..=days).contains(&i64::from(*day)) {
-                true => self.enrol_one(new_customer(name, &profile, enrolment, *day), automatic, generation),
+                true => {
+                    let (new, fields) =
+                        (new_customer(name, &profile, enrolment, *day), enrolment.profiles.get(at as usize));
+                    self.enrol_one(new, fields, enrolment.is_start_implied, automatic, generation)
+                }
                 false => Err(Refusal::new(
                     Reason::InvalidValue,
                     format!("the month {first} has no day {day}; check the date"),
@@ -88,14 +97,29 @@ impl State {
     }
 
     /// Whether the customer is new.
-    fn enrol_one(&mut self, mut new: PlainRoot, automatic: AutomaticBills, generation: u32) -> Result<bool, Refusal> {
+    fn enrol_one(
+        &mut self,
+        mut new: PlainRoot,
+        fields: Option<&ProfileChange>,
+        is_start_implied: bool,
+        automatic: AutomaticBills,
+        generation: u32,
+    ) -> Result<bool, Refusal> {
         let (name, slot) = (new.name.clone(), slot_of(new.name.as_str()));
         self.check_owned(slot)?;
+        let profile = fields.map(|fields| CustomerProfile::default().changed(fields)).transpose()?;
         if let Some(live) = &self.slots[usize::from(slot.0)] {
             // Every root is a member, and those are found by hash: far fewer names are read than in a sorted map.
             let is_member = live.data.series.member_of(&live.series_index, name.as_str()).is_some();
             if let Some(number) = is_member.then(|| live.data.roots.number_of(&name)).flatten() {
-                return check_same(&live.data.roots[number], &new).map(|()| false);
+                let known = &live.data.roots[number];
+                if is_start_implied {
+                    (new.first, new.day) = (known.first(), start_day(known).unwrap_or(1));
+                }
+                check_same(known, &new, self.machine)?;
+                let check =
+                    |fields| check_same_profile(&name, &live.data.customer_profiles.get(number).current, fields);
+                return fields.map_or(Ok(()), check).map(|()| false);
             }
             if let Some(other) = live.data.directory.memberships(&name).first() {
                 let detail =
@@ -116,6 +140,9 @@ impl State {
         // Bills outside a close are nothing that plain customers have.
         if automatic != AutomaticBills::default() {
             Arc::make_mut(&mut live.row_mut(number).contracts)[0].automatic = automatic;
+        }
+        if let Some(profile) = profile {
+            self.put_profile(slot, number, profile);
         }
         Ok(true)
     }
@@ -139,8 +166,26 @@ fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment,
     }
 }
 
+/// The day of the month on which a customer's first contract starts, if that is a standard contract.
+fn start_day(known: &Root) -> Option<u8> {
+    let row = known.row();
+    StandardContract::of_filled(&row.contracts.first()?.document, known.name(), known.first()).map(|(_, day)| day)
+}
+
+/// Fields that the sign-up omits may have been set since.
+fn check_same_profile(name: &AccountId, known: &CustomerProfile, fields: &ProfileChange) -> Result<(), Refusal> {
+    if known.changed(fields).is_ok_and(|profile| profile == *known) {
+        return Ok(());
+    }
+    let detail = format!(
+        "customer '{name}' already exists with a different profile; choose another id, or change the profile with \
+         'customers update'"
+    );
+    Err(Refusal::new(Reason::VersionConflict, detail))
+}
+
 /// A customer that is there is the same one where all that the row says is so, with its first contract.
-fn check_same(known: &Root, new: &PlainRoot) -> Result<(), Refusal> {
+fn check_same(known: &Root, new: &PlainRoot, machine: u32) -> Result<(), Refusal> {
     let (row, contract) = (known.row(), new.contract());
     let (hierarchy, profile) = (&row.hierarchy, &new.profile);
     let difference = if hierarchy.catalogue != profile.catalogue {
@@ -154,10 +199,10 @@ fn check_same(known: &Root, new: &PlainRoot) -> Result<(), Refusal> {
     } else {
         return Ok(());
     };
-    let detail = format!(
-        "customer '{}' already exists with {difference}; an import cannot change an existing customer, so apply a \
-         document instead",
-        new.name
-    );
+    let advice = match machine {
+        FIRST_MACHINE => "an import cannot change an existing customer, so apply a document instead",
+        _ => "choose another id, or change the customer with 'subscriptions' or by applying a document",
+    };
+    let detail = format!("customer '{}' already exists with {difference}; {advice}", new.name);
     Err(Refusal::new(Reason::VersionConflict, detail))
 }

@@ -5,6 +5,8 @@ pub mod catalogues;
 mod corrected_contract;
 pub mod enrolment;
 pub mod hierarchies;
+pub(super) mod profile_table;
+pub mod profiles;
 pub(super) mod root_row;
 pub mod roots;
 mod shared_terms;

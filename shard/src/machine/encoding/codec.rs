@@ -12,23 +12,22 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use super::wire::{self, command::Kind, command_outcome::Kind as OutcomeKind};
+pub use super::codec_outcome::{decode_outcome, encode_outcome};
+use super::wire::{self, command::Kind};
 use super::wire_ids::{decode_notes, encode_notes};
 use super::wire_moves;
 use super::wire_plain;
 use super::wire_values::{
     account, billed_from_wire, billed_to_wire, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire,
-    hash, period_from_wire, period_to_wire, refusal_from_wire, refusal_to_wire, slot, text,
+    hash, period_from_wire, period_to_wire, slot, text,
 };
 use crate::base::formats;
 use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
-use crate::base::refusal::Refusal;
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::machine::command::{
-    AccountTransfer, BatchVerdict, CatalogueVersion, Command, CommandOutcome, Done, MigrationManifest, Outcome,
-    SegmentVerdict, StoredCycle, TransferStep, UsageNotes, Verdict, VerdictRange,
+    AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
 use crate::placement::SlotRange;
 
@@ -191,6 +190,9 @@ fn to_wire(command: &Command) -> wire::Command {
 
         // Plain customers come and are billed many at a time.
         Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
+        Command::UpdateProfile { root, change } => {
+            Kind::UpdateProfile(wire::UpdateProfile { root: root.to_string(), change: change.clone() })
+        }
         Command::CutPlain { slot, cycle, manual } => Kind::CutPlain(wire_plain::CutPlain::of(*slot, *cycle, *manual)),
         Command::Compact { slot, cycle } => Kind::Compact(wire::StoreCycle::of(*slot, *cycle)),
         Command::BilledPlain { slot, cycle, cut, bills } => {
@@ -305,6 +307,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
 
         // Plain customers come and are billed many at a time.
         Kind::Enrol(enrol) => enrol.command()?,
+        Kind::UpdateProfile(update) => Command::UpdateProfile { root: account(&update.root)?, change: update.change },
         Kind::CutPlain(cut) => {
             Command::CutPlain { slot: slot(cut.slot)?, cycle: cycle(cut.cycle)?, manual: cut.manual }
         }
@@ -447,155 +450,4 @@ pub(super) fn manifest_from_wire(manifest: &wire_moves::MigrationManifest) -> Re
         }
     }
     Ok(MigrationManifest { hash: hash(&manifest.hash)?, stamp: Timestamp(manifest.stamp), catalogues })
-}
-
-/// The outcome of an entry as bytes: a batch that was accepted wholly takes a few.
-pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
-    let kind = match outcome {
-        Outcome::Usage(verdict) => wire::outcome::Kind::Usage(wire::BatchVerdict {
-            refused: verdict.refused.as_ref().map(refusal_to_wire),
-            slot_epoch: verdict.slot_epoch,
-            segments: verdict.segments.iter().map(segment_to_wire).collect(),
-        }),
-        Outcome::Commands(outcomes) => wire::outcome::Kind::Commands(wire::CommandOutcomes {
-            outcomes: outcomes.iter().map(outcome_to_wire).collect(),
-        }),
-    };
-    let message = wire::Outcome { kind: Some(kind) };
-    let mut bytes = Vec::with_capacity(1 + message.encoded_len());
-    bytes.push(FORMAT);
-    message.encode(&mut bytes).expect("a vector takes any number of bytes");
-    bytes
-}
-
-/// The inverse of [`encode_outcome`]; the error says what is wrong with the bytes.
-pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, String> {
-    let Some((_, body)) = bytes.split_first().filter(|(format, _)| formats::ENTRY.reads(**format)) else {
-        return Err(format!("the result of a log entry ({} bytes) is not in format {}", bytes.len(), formats::ENTRY));
-    };
-    let message = wire::Outcome::decode(body).map_err(|error| error.to_string())?;
-    Ok(match message.kind.ok_or("the result of a log entry has an unknown kind")? {
-        wire::outcome::Kind::Usage(verdict) => Outcome::Usage(BatchVerdict {
-            refused: verdict.refused.map(refusal_from_wire).transpose()?,
-            slot_epoch: verdict.slot_epoch,
-            segments: verdict.segments.into_iter().map(segment_from_wire).collect::<Result<_, _>>()?,
-        }),
-        wire::outcome::Kind::Commands(outcomes) => {
-            Outcome::Commands(outcomes.outcomes.into_iter().map(outcome_from_wire).collect::<Result<_, _>>()?)
-        }
-    })
-}
-
-fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
-    let kind = match outcome {
-        CommandOutcome::Refused(refusal) => OutcomeKind::Refused(refusal_to_wire(refusal)),
-        CommandOutcome::Done(Done::Unchanged) => OutcomeKind::Unchanged(wire::Empty {}),
-        CommandOutcome::Done(Done::Count(count)) => OutcomeKind::Count(*count),
-        CommandOutcome::Done(Done::Bought) => OutcomeKind::Bought(wire::Empty {}),
-        CommandOutcome::Done(Done::Changed) => OutcomeKind::Changed(wire::Empty {}),
-        CommandOutcome::Done(Done::Producer { epoch, file }) => {
-            OutcomeKind::Producer(wire::ProducerOpened { epoch: *epoch, file: file.as_ref().map(file_to_wire) })
-        }
-        CommandOutcome::Done(Done::Cut { index, at, ended_grace }) => {
-            OutcomeKind::Cut(wire::CutDone { index: *index, at: at.0, ended_grace: *ended_grace })
-        }
-        CommandOutcome::Done(Done::Enrolled { same, refused }) => {
-            let (refused, refusals) = refused.iter().map(|(at, refusal)| (*at, refusal_to_wire(refusal))).unzip();
-            OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same: same.clone(), refused, refusals })
-        }
-    };
-    wire::CommandOutcome { kind: Some(kind) }
-}
-
-fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, String> {
-    Ok(CommandOutcome::Done(match outcome.kind.ok_or("the result of a command has an unknown kind")? {
-        OutcomeKind::Refused(refusal) => return Ok(CommandOutcome::Refused(refusal_from_wire(refusal)?)),
-        OutcomeKind::Unchanged(_) => Done::Unchanged,
-        OutcomeKind::Count(count) => Done::Count(count),
-        OutcomeKind::Bought(_) => Done::Bought,
-        OutcomeKind::Changed(_) => Done::Changed,
-        OutcomeKind::Producer(opened) => {
-            Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }
-        }
-        OutcomeKind::Cut(cut) => Done::Cut { index: cut.index, at: Timestamp(cut.at), ended_grace: cut.ended_grace },
-        OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same, refused, refusals }) => {
-            let refused = refused.into_iter().zip(refusals).map(|(at, own)| Ok((at, refusal_from_wire(own)?)));
-            Done::Enrolled { same, refused: refused.collect::<Result<_, String>>()? }
-        }
-    }))
-}
-
-fn segment_to_wire(verdict: &SegmentVerdict) -> wire::SegmentVerdict {
-    let mut refusals: Vec<&Refusal> = Vec::new();
-    let ranges = verdict
-        .ranges
-        .iter()
-        .map(|range| wire::VerdictRange {
-            count: range.count,
-            verdict: match &range.verdict {
-                Verdict::Accepted { late } => u32::from(*late),
-                Verdict::Duplicate => 2,
-                Verdict::Refused(refusal) => {
-                    // Refusals differ rarely within a segment, and the latest is the likeliest to come again.
-                    let known = refusals.iter().rev().take(16).position(|known| *known == refusal);
-                    let index = known.map(|back| refusals.len() - 1 - back).unwrap_or_else(|| {
-                        refusals.push(refusal);
-                        refusals.len() - 1
-                    });
-                    index as u32 + 3
-                }
-            },
-        })
-        .collect();
-    let mut next = 0;
-    let series = verdict.series.iter().map(|number| {
-        let step = i64::from(*number) - next;
-        next = i64::from(*number) + 1;
-        step
-    });
-    wire::SegmentVerdict {
-        at: verdict.at,
-        slot: verdict.slot.0.into(),
-        slot_epoch: verdict.slot_epoch,
-        generation: verdict.generation,
-        series: series.collect(),
-        whole: verdict.whole.as_ref().map(refusal_to_wire),
-        ranges,
-        refusals: refusals.into_iter().map(refusal_to_wire).collect(),
-    }
-}
-
-fn segment_from_wire(verdict: wire::SegmentVerdict) -> Result<SegmentVerdict, String> {
-    let refusals: Vec<Refusal> = verdict.refusals.into_iter().map(refusal_from_wire).collect::<Result<_, _>>()?;
-    let mut first = 0u32;
-    let mut ranges = Vec::with_capacity(verdict.ranges.len());
-    for range in &verdict.ranges {
-        let verdict = match range.verdict {
-            0 => Verdict::Accepted { late: false },
-            1 => Verdict::Accepted { late: true },
-            2 => Verdict::Duplicate,
-            index => Verdict::Refused(
-                refusals.get(index as usize - 3).ok_or("an ingest result has no rejection reason")?.clone(),
-            ),
-        };
-        ranges.push(VerdictRange { first, count: range.count, verdict });
-        first = first.checked_add(range.count).ok_or("an ingest result covers too many records")?;
-    }
-    let mut next = 0i64;
-    let mut series = Vec::with_capacity(verdict.series.len());
-    for step in &verdict.series {
-        let number = next.checked_add(*step).and_then(|number| u32::try_from(number).ok());
-        let number = number.ok_or("a series number is out of range")?;
-        series.push(number);
-        next = i64::from(number) + 1;
-    }
-    Ok(SegmentVerdict {
-        at: verdict.at,
-        slot: slot(verdict.slot)?,
-        slot_epoch: verdict.slot_epoch,
-        generation: verdict.generation,
-        series,
-        whole: verdict.whole.map(refusal_from_wire).transpose()?,
-        ranges,
-    })
 }

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use super::codec::{Entry, decode_entry};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{ShardId, Slot};
+use crate::base::profile::ProfileChange;
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, decode, encode};
@@ -136,6 +137,8 @@ fn history() -> Vec<TestShard> {
     store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(&format!("{CLAUSES},{credit}"), "")))));
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
     close_slot(&mut store.shard, "initech", "2024-09");
+    let change = ProfileChange { name: Some("Initech Inc.".to_owned()), ..ProfileChange::default() };
+    store.shard.ok(Command::UpdateProfile { root: account("initech"), change: change.into() });
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 2, &[90])), "1 late");
     assert!(close_slot(&mut store.shard, "initech", "2024-10")[0].correction().is_some());
     let document = ContractDocument::empty(&account("initech"), cycle("2024-11"), cycle("2024-11")).canonical();
@@ -353,6 +356,7 @@ fn kind(command: &Command) -> &'static str {
         Command::StoreCycle { .. } => "store-cycle",
         Command::RecallCycle { .. } => "recall-cycle",
         Command::Enrol(_) => "enrol",
+        Command::UpdateProfile { .. } => "update profile",
         Command::Compact { .. } => "compact",
         Command::CutPlain { .. } => "cut-plain",
         Command::BilledPlain { .. } => "billed-plain",
@@ -365,7 +369,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 31;
+const KINDS: usize = 32;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

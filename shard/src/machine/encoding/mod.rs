@@ -1,6 +1,7 @@
 //! The stored bytes of log entries, outcomes and snapshots.
 
 pub mod codec;
+mod codec_outcome;
 pub mod snapshot;
 pub(super) mod snapshot_cycles;
 pub(super) mod snapshot_rows;

@@ -19,6 +19,7 @@ use super::wire_values::{
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
 use crate::books::storage::slot_books::SlotBooks;
+use crate::machine::customers::profile_table::ProfileTable;
 use crate::machine::customers::roots::Root;
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
@@ -69,6 +70,8 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
         put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
     }
     write_plain(data, put);
+    data.customer_profiles
+        .write(&mut |part| put(wire_state::SlotPart { customer_profiles: vec![part], ..Default::default() }));
 
     // Series precede their counters, because restoring checks each counter's series.
     in_parts(data.series.members.iter(), put, |part, member| {
@@ -235,6 +238,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     data.catalogues = Arc::new(catalogues.collect::<Result<_, _>>()?);
     data.meters = Arc::new(part.meters.iter().map(meter_from_wire).collect::<Result<_, _>>()?);
     restore_roots(&mut data, &part, profiles)?;
+    data.customer_profiles = ProfileTable::read(&part.customer_profiles, data.roots.len())?;
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
     data.deduplication = restore_deduplication(&part)?;

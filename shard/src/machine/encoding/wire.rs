@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40"
+                33, 34, 40, 45"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -87,6 +87,8 @@ pub mod command {
         Compact(super::StoreCycle),
         #[prost(message, tag = "40")]
         GrantNumbers(crate::machine::numbering::register::Reservations),
+        #[prost(message, tag = "45")]
+        UpdateProfile(super::UpdateProfile),
     }
 }
 
@@ -119,6 +121,19 @@ pub struct Enrol {
     /// One for each name.
     #[prost(bytes = "vec", tag = "4")]
     pub days: Vec<u8>,
+    /// Empty, or one for each name.
+    #[prost(message, repeated, tag = "45")]
+    pub profiles: Vec<crate::base::profile::ProfileChange>,
+    #[prost(bool, tag = "46")]
+    pub is_start_implied: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct UpdateProfile {
+    #[prost(string, tag = "1")]
+    pub root: String,
+    #[prost(message, required, boxed, tag = "2")]
+    pub change: Box<crate::base::profile::ProfileChange>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -55,11 +55,12 @@ impl Profile {
 
 impl Enrol {
     pub(in crate::machine) fn of(enrolment: &command::Enrolment) -> Enrol {
-        let command::Enrolment { catalogue, close, grace, contract, first, customers } = enrolment;
+        let command::Enrolment { catalogue, close, grace, contract, first, customers, .. } = enrolment;
         let (catalogue, manual, contract) = (catalogue.to_string(), *close == Close::Manual, contract.clone());
         let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0 };
         let (names, days) = customers.iter().map(|(name, day)| (name.to_string(), *day)).unzip();
-        Enrol { profile, first: first.ordinal(), names, days }
+        let (profiles, is_start_implied) = (enrolment.profiles.clone(), enrolment.is_start_implied);
+        Enrol { profile, first: first.ordinal(), names, days, profiles, is_start_implied }
     }
 
     pub(in crate::machine) fn command(self) -> Result<Command, String> {
@@ -69,7 +70,16 @@ impl Enrol {
         let ((catalogue, close, grace), first) = (self.profile.terms()?, cycle(self.first)?);
         let customers = self.names.iter().zip(self.days).map(|(name, day)| Ok((account(name)?, day)));
         let (customers, contract) = (customers.collect::<Result<_, String>>()?, self.profile.contract);
-        Ok(Command::Enrol(command::Enrolment { catalogue, close, grace, contract, first, customers }))
+        Ok(Command::Enrol(command::Enrolment {
+            catalogue,
+            close,
+            grace,
+            contract,
+            first,
+            customers,
+            profiles: self.profiles,
+            is_start_implied: self.is_start_implied,
+        }))
     }
 }
 

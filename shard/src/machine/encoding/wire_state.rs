@@ -184,6 +184,9 @@ pub struct SlotPart {
     pub expired_ids: Option<SealMark>,
     #[prost(message, optional, tag = "40")]
     pub numbers: Option<crate::machine::numbering::register::NumberRegister>,
+    /// Packed pairs of a customer number and its encoded profile history.
+    #[prost(bytes = "vec", repeated, tag = "45")]
+    pub customer_profiles: Vec<Vec<u8>>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

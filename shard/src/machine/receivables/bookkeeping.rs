@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
-use serde::Deserialize;
 
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Currency};
@@ -63,13 +62,6 @@ pub(in crate::machine) struct NewPlainBill {
     pub currency: Currency,
     pub payment_days: u32,
     pub reverses: Option<Reversal>,
-}
-
-/// All that the books read of a contract.
-#[derive(Deserialize)]
-struct ContractParties {
-    #[serde(default)]
-    bill_to: Vec<BillToDocument>,
 }
 
 impl Blobs for BTreeMap<Hash, Arc<Catalogue>> {
@@ -419,7 +411,7 @@ fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument
 }
 
 fn parties_in(contract: &ContractVersion) -> Vec<BillToDocument> {
-    serde_json::from_slice::<ContractParties>(&contract.document).map(|own| own.bill_to).unwrap_or_default()
+    BillToDocument::in_contract(&contract.document)
 }
 
 /// The days to pay that a contract gives a payer.

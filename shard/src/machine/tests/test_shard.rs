@@ -113,6 +113,8 @@ pub fn enrolment(customers: &[(&str, u8)], contract: Option<&str>) -> Enrolment 
         contract: contract.map(|text| text.into()),
         first: cycle("2024-09"),
         customers: customers.iter().map(|(name, day)| (account(name), *day)).collect(),
+        profiles: Vec::new(),
+        is_start_implied: false,
     }
 }
 

@@ -3,6 +3,7 @@
 mod equivalence_test;
 mod numbering_test;
 mod plain_test;
+mod profiles_test;
 mod return_test;
 mod shared_terms_test;
 mod test_node;

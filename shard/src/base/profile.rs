@@ -1,0 +1,140 @@
+//! A customer's legal and contact details, their validation, and partial changes to them.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+
+use super::e_invoice::is_country;
+use super::party::{BillToDocument, LINES_MAX, TEXT_BYTES_MAX};
+use super::refusal::{Reason, Refusal};
+
+/// Every customer's profile stays in memory.
+const PROFILE_BYTES_MAX: usize = 8 << 10;
+const METADATA_KEYS_MAX: usize = 50;
+
+/// Kosovo has no ISO 3166 code, and this one is in common use.
+const KOSOVO: &str = "XK";
+
+/// An empty field is not set. This message is also the stored form.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct CustomerProfile {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, tag = "2")]
+    pub email: String,
+    #[prost(string, repeated, tag = "3")]
+    pub address: Vec<String>,
+    #[prost(string, tag = "4")]
+    pub country: String,
+    #[prost(string, tag = "5")]
+    pub tax_id: String,
+    #[prost(string, tag = "6")]
+    pub language: String,
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// A partial update. An absent field keeps its value, and an empty string removes it.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ProfileChange {
+    #[prost(string, optional, tag = "1")]
+    pub name: Option<String>,
+    #[prost(string, optional, tag = "2")]
+    pub email: Option<String>,
+    /// Replaces the whole address, unless the list is empty.
+    #[prost(string, repeated, tag = "3")]
+    pub address: Vec<String>,
+    #[prost(string, optional, tag = "4")]
+    pub country: Option<String>,
+    #[prost(string, optional, tag = "5")]
+    pub tax_id: Option<String>,
+    #[prost(string, optional, tag = "6")]
+    pub language: Option<String>,
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub metadata: BTreeMap<String, String>,
+}
+
+impl CustomerProfile {
+    pub fn is_empty(&self) -> bool {
+        *self == CustomerProfile::default()
+    }
+
+    /// The profile after a change. Values are trimmed, and blank address lines are dropped.
+    ///
+    /// # Errors
+    /// INVALID_VALUE if the result is not a valid profile.
+    pub fn changed(&self, change: &ProfileChange) -> Result<CustomerProfile, Refusal> {
+        let text = |new: &Option<String>, old: &str| new.as_deref().map_or(old, str::trim).to_owned();
+        let address = if change.address.is_empty() { &self.address } else { &change.address };
+        let lines = address.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
+        let mut metadata = self.metadata.clone();
+        metadata.extend(change.metadata.clone());
+        metadata.retain(|_, value| !value.is_empty());
+
+        let profile = CustomerProfile {
+            name: text(&change.name, &self.name),
+            email: text(&change.email, &self.email),
+            address: lines.map(str::to_owned).collect(),
+            country: text(&change.country, &self.country).to_ascii_uppercase(),
+            tax_id: text(&change.tax_id, &self.tax_id),
+            language: text(&change.language, &self.language),
+            metadata,
+        };
+        profile.check().map(|()| profile).map_err(|detail| Refusal::new(Reason::InvalidValue, detail))
+    }
+
+    /// Only the fields that invoices show.
+    pub fn invoice_fields(self) -> CustomerProfile {
+        CustomerProfile { email: String::new(), metadata: BTreeMap::new(), ..self }
+    }
+
+    /// The recipient of an invoice: the profile's fields where they are set, and otherwise the contract's.
+    pub fn recipient(&self, of_contract: Option<&BillToDocument>) -> BillToDocument {
+        let entry = of_contract.cloned().unwrap_or_default();
+        let or = |value: &str, other| if value.is_empty() { other } else { Some(value.to_owned()) };
+        BillToDocument {
+            name: or(&self.name, entry.name),
+            address: if self.address.is_empty() { entry.address } else { self.address.clone() },
+            country: or(&self.country, entry.country),
+            tax_id: or(&self.tax_id, entry.tax_id),
+            language: or(&self.language, entry.language),
+            ..entry
+        }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let CustomerProfile { name, email, address, country, tax_id, language, metadata } = self;
+        let mut texts = [("name", name), ("email", email), ("tax_id", tax_id), ("language", language)]
+            .into_iter()
+            .chain(address.iter().map(|line| ("address", line)))
+            .chain(metadata.iter().flat_map(|(key, value)| [("metadata", key), ("metadata", value)]));
+        if let Some((field, _)) = texts.find(|(_, text)| text.len() > TEXT_BYTES_MAX || text.contains(char::is_control))
+        {
+            return Err(format!(
+                "`{field}` is too long or contains a control character; use a line of at most {TEXT_BYTES_MAX} bytes"
+            ));
+        }
+
+        Err(if !email.is_empty() && !is_email(email) {
+            format!("'{email:.80}' is not a valid value for `email`; use one address, such as billing@example.com")
+        } else if !country.is_empty() && !is_country(country) && country != KOSOVO {
+            format!("'{country:.40}' is not a valid value for `country`; use an ISO 3166 code, such as DE, GB or US")
+        } else if address.len() > LINES_MAX {
+            format!("`address` has {} lines, but the limit is {LINES_MAX}; combine some lines", address.len())
+        } else if metadata.len() > METADATA_KEYS_MAX {
+            format!("`metadata` has {} keys, but the limit is {METADATA_KEYS_MAX}; remove some", metadata.len())
+        } else if metadata.contains_key("") {
+            "`metadata` has an empty key; give the value a name".to_owned()
+        } else if self.encoded_len() > PROFILE_BYTES_MAX {
+            format!("the profile exceeds the limit of {PROFILE_BYTES_MAX} bytes; shorten `metadata`")
+        } else {
+            return Ok(());
+        })
+    }
+}
+
+/// Catches a value in the wrong field and a list of addresses. Only sending a message can prove an address.
+fn is_email(text: &str) -> bool {
+    let is_part = |part: &str| !part.is_empty() && !part.contains(['@', ' ', ',', ';', '<', '>']);
+    text.split_once('@').is_some_and(|(user, domain)| is_part(user) && is_part(domain))
+}

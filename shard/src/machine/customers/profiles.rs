@@ -1,0 +1,138 @@
+//! Changes and reads customer profiles. A plain customer stays plain when its profile changes.
+
+use std::collections::BTreeSet;
+
+pub use super::profile_table::{ProfileHistory, ProfileVersion};
+use super::roots::Root;
+use crate::base::id::{AccountId, Slot};
+use crate::base::party::BillToDocument;
+use crate::base::profile::{CustomerProfile, ProfileChange};
+use crate::base::refusal::{Reason, Refusal};
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::machine::command::Done;
+use crate::machine::query::View;
+use crate::machine::state::{SlotData, State, unknown_root};
+use crate::placement::slot_of;
+
+/// Earlier versions of one profile. Every change decodes all of them.
+const PROFILE_VERSIONS_MAX: usize = 1_200;
+
+impl State {
+    /// Merges a change into the stored profile, so that concurrent changes to different fields all take effect.
+    pub(in crate::machine) fn update_profile(
+        &mut self,
+        root: &AccountId,
+        change: &ProfileChange,
+    ) -> Result<Done, Refusal> {
+        let slot = slot_of(root.as_str());
+        self.check_owned(slot)?;
+        self.check_has_profiles()?;
+        let data = &self.slots[usize::from(slot.0)].as_ref().ok_or_else(|| unknown_root(root))?.data;
+        let number = data.root_number(root)?;
+        data.roots[number].check_not_halted()?;
+
+        let history = data.customer_profiles.get(number);
+        if history.earlier.len() >= PROFILE_VERSIONS_MAX {
+            let detail = format!(
+                "the bills of customer '{root}' use {PROFILE_VERSIONS_MAX} versions of its profile, which is the \
+                 limit; create a new customer for the new details"
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        let profile = history.current.changed(change)?;
+        Ok(if self.put_profile(slot, number, profile) { Done::Changed } else { Done::Unchanged })
+    }
+
+    /// Sets the profile for a customer's next bills, and returns whether it changed. All writes go through here.
+    pub(super) fn put_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
+        let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
+        let mut history = live.data.customer_profiles.get(number);
+        if history.current == profile {
+            return false;
+        }
+        history.set(profile, bill_count(&live.data.roots[number]));
+        live.thaw();
+        live.data.customer_profiles.put(number, &history);
+        true
+    }
+
+    /// Keeps only the invoice fields of the versions that bills use. Returns whether the profile changed.
+    pub(in crate::machine) fn erase_profile(&mut self, slot: Slot, number: u32) -> bool {
+        self.put_profile(slot, number, CustomerProfile::default())
+    }
+
+    /// Removes the profile of a customer without bills.
+    pub(in crate::machine) fn remove_profile(&mut self, slot: Slot, number: u32) {
+        self.erase_profile(slot, number);
+    }
+
+    /// The rejection is retryable, because a node proposes profiles only when the shard is about to be upgraded.
+    pub(super) fn check_has_profiles(&self) -> Result<(), Refusal> {
+        if self.machine == FIRST_MACHINE {
+            let detail = "sign-ups and profiles are available when the cluster has finished its upgrade; try again";
+            return Err(Refusal::new(Reason::ResourceExhausted, detail));
+        }
+        Ok(())
+    }
+}
+
+/// The number of bills whose payer is the customer's root account.
+fn bill_count(root: &Root) -> u64 {
+    match root.plain() {
+        Some(plain) => plain.bills.into(),
+        None => root.cycles().chains.get(root.name()).map_or(0, |chain| chain.count),
+    }
+}
+
+impl SlotData {
+    fn listed_profile(&self, number: u32) -> CustomerProfile {
+        let (mut profile, root) = (self.customer_profiles.get(number).current, &self.roots[number]);
+        let of_plain = || root.plain()?.documents()?.contracts.last();
+        let contract = root.exception().map_or_else(of_plain, |row| row.contracts.last());
+        if let Some(contract) = contract.filter(|_| profile.name.is_empty()) {
+            let entries = BillToDocument::in_contract(&contract.document);
+            let entry = BillToDocument::of(&entries, root.name());
+            profile.name = entry.and_then(|entry| entry.name.clone()).unwrap_or_default();
+        }
+        profile
+    }
+}
+
+impl View {
+    /// The current profile, which is empty if none was set.
+    pub fn profile(&self, root: &AccountId) -> Result<CustomerProfile, Refusal> {
+        Ok(self.profile_history(root)?.current)
+    }
+
+    pub fn profile_history(&self, root: &AccountId) -> Result<ProfileHistory, Refusal> {
+        let data = self.slot_of_root(root)?;
+        Ok(data.customer_profiles.get(data.root_number(root)?))
+    }
+
+    /// The profile for lists and search. A missing name comes from the `bill_to` of the customer's own contract.
+    pub fn listed_profile(&self, root: &AccountId) -> Result<CustomerProfile, Refusal> {
+        let data = self.slot_of_root(root)?;
+        Ok(data.listed_profile(data.root_number(root)?))
+    }
+
+    /// The first `most` customers after an id whose [listed profile](View::listed_profile) matches.
+    pub fn roots_matching(
+        &self,
+        after: Option<&AccountId>,
+        most: usize,
+        matches: &dyn Fn(&AccountId, &CustomerProfile) -> bool,
+    ) -> BTreeSet<&AccountId> {
+        let mut found = BTreeSet::new();
+        for data in self.slots.values() {
+            for (root, number) in data.roots.by_name().from(|root| Some(root) <= after) {
+                if found.len() >= most && found.last().is_none_or(|last| root > *last) {
+                    break;
+                }
+                if matches(root, &data.listed_profile(*number)) && found.insert(root) && found.len() > most {
+                    found.pop_last();
+                }
+            }
+        }
+        found
+    }
+}

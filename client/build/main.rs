@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -18,6 +18,7 @@ const FILES: [&str; 16] = [
     "summaries.proto",
     "catalogue.proto",
     "documents.proto",
+    "profiles.proto",
     "cluster.proto",
     "access.proto",
     "payments.proto",

@@ -8,6 +8,7 @@ mod events;
 mod invoices;
 mod numbers;
 mod payments;
+mod profiles;
 mod reports;
 
 use std::sync::Arc;

@@ -161,6 +161,7 @@ fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
         refunds: None,
         amends: Default::default(),
         invoice_numbers: Default::default(),
+        recipient: None,
     }
 }
 

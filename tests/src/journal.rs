@@ -157,6 +157,7 @@ pub fn invoice(body: &BillBody, credited: Option<&BillBody>) -> Invoice {
         refunds: credited.map(|bill| Box::new(invoice(bill, None))),
         amends: Default::default(),
         invoice_numbers: Default::default(),
+        recipient: None,
     }
 }
 

@@ -174,8 +174,11 @@ pub enum Command {
     Numbers(numbers::NumbersCommand),
     /// Export a billing cycle's bills as FOCUS (FinOps) datasets, CSV or Parquet tables, or an accounting journal
     Export(export::ExportArguments),
+    /// Sign up, find and manage customers
+    #[command(subcommand, alias = "customer")]
+    Customers(customers::group::CustomersCommand),
     /// List, import and move customers and their accounts
-    #[command(subcommand, aliases = ["account", "customers", "customer"])]
+    #[command(subcommand, alias = "account")]
     Accounts(accounts::AccountsCommand),
     /// Start, change, pause and cancel subscriptions to plans
     #[command(subcommand, alias = "subscription")]
@@ -273,6 +276,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,
         Command::Export(arguments) => export::run(&arguments, globals, &out).await,
+        Command::Customers(command) => customers::group::run(command, globals, &out).await,
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
         Command::Subscriptions(command) => subscriptions::run(command, globals, &out).await,
         Command::Payers(command) => payer_books::run(command, globals, &out).await,

@@ -11,6 +11,7 @@ use reckoner_shard::base::formats::FormatRange;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
+use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Line, RefundedBill};
@@ -41,6 +42,7 @@ use super::unrated::{credited_id, find_unrated};
 use crate::db8d293::{self, SEE_UPGRADE_PAGE};
 use crate::error::Error;
 use crate::proto;
+use crate::wire::profiles::bill_profile_in;
 
 /// Versions of the file that this program reads.
 const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };
@@ -138,6 +140,9 @@ pub struct BundledBill {
     /// Of a refund: what all bills had posted before it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub posted: BTreeMap<BalanceKey, Money>,
+    /// The fields of the customer's profile that the invoice shows. The body's hash does not cover them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<BillToDocument>,
 }
 
 /// What one series counted in one bucket, on time.
@@ -187,7 +192,17 @@ impl BundledBill {
         let bytes = codec::encode(body);
         let (number, status, kind) = (bill.number.clone(), bill.status.clone(), bill.kind.clone());
         let (body_hash, posted) = (hex(&codec::body_hash(&bytes)), BTreeMap::new());
-        BundledBill { number, status, kind, issued_at_ns: bill.issued_at_ns, body_hash, body: hex(&bytes), posted }
+        let profile = bill.profile.clone().map(|profile| bill_profile_in(profile).recipient(None));
+        BundledBill {
+            number,
+            status,
+            kind,
+            issued_at_ns: bill.issued_at_ns,
+            body_hash,
+            body: hex(&bytes),
+            posted,
+            profile,
+        }
     }
 
     /// The body; an error where the bytes have another hash than is stated.

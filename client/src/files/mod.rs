@@ -5,6 +5,7 @@ pub mod bundle;
 pub mod clauses;
 pub mod columns;
 pub mod compare;
+pub(crate) mod customer_rows;
 pub mod documents;
 pub mod finding;
 pub mod import;

@@ -42,18 +42,21 @@ pub fn cell(row: &StringRecord, at: usize) -> &str {
     }
 }
 
+/// The separator that occurs most often in a header line.
+pub(super) fn separator_of(first_line: &[u8]) -> u8 {
+    let occurrences = |own: &u8| first_line.iter().filter(|byte| *byte == own).count();
+    b"|\t;,".iter().copied().max_by_key(occurrences).unwrap_or(b',')
+}
+
 impl<R: Read> TableReader<R> {
     /// Reads the header. The separator is the candidate that occurs most often in `first_line`.
     ///
     /// # Errors
     /// The header cannot be read.
     pub fn new(input: R, first_line: &[u8], unterminated_at: Option<u64>) -> Result<TableReader<R>, String> {
-        let occurrences = |own: &u8| first_line.iter().filter(|byte| *byte == own).count();
-        let separator = b"|\t;,".iter().copied().max_by_key(occurrences).unwrap_or(b',');
-
         // A carriage return before a line feed is white space. The library would copy every row in order to trim it.
         let mut form = csv::ReaderBuilder::new();
-        form.delimiter(separator).trim(Trim::Headers).flexible(true).terminator(Terminator::Any(b'\n'));
+        form.delimiter(separator_of(first_line)).trim(Trim::Headers).flexible(true).terminator(Terminator::Any(b'\n'));
         let mut reader = form.from_reader(input);
         let header = reader.headers().map_err(|error| error.to_string())?.clone();
         Ok(TableReader { reader, header, row: StringRecord::new(), unterminated_at })

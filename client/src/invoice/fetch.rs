@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
 use crate::task::Offload;
 use crate::wire::bills::body_of;
+use crate::wire::profiles::bill_profile_in;
 
 /// Reads invoices, and each catalogue once.
 pub struct InvoiceReader {
@@ -138,7 +139,7 @@ impl InvoiceReader {
                 let contract =
                     body.contract.as_ref().and_then(|own| Some(contract(&texts, own.own_hash()?, &mut contracts)));
                 let numbered = (!bill.invoice_number.is_empty()).then(|| (bill.number.clone(), bill.invoice_number));
-                invoices.push(Invoice {
+                let mut invoice = Invoice {
                     issued_at: Timestamp(bill.issued_at_ns.unwrap_or_default()),
                     hash: hex(&bill.body_hash),
                     number: bill.number,
@@ -150,7 +151,10 @@ impl InvoiceReader {
                     refunds: None,
                     amends: AmendedBills::default(),
                     invoice_numbers: numbered.into_iter().collect(),
-                });
+                    recipient: None,
+                };
+                invoice.recipient = bill.profile.map(|profile| bill_profile_in(profile).recipient(invoice.bill_to()));
+                invoices.push(invoice);
             }
             Ok(invoices)
         };

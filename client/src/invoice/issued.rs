@@ -53,6 +53,8 @@ pub struct Invoice {
     pub amends: AmendedBills,
     /// The invoice numbers from the issuer's series, by bill id: of this bill and of those that it refers to.
     pub invoice_numbers: BTreeMap<String, String>,
+    /// The profile that the bill was issued under, completed from the contract's `bill_to`.
+    pub recipient: Option<BillToDocument>,
 }
 
 /// The numbers of the earlier bills that a bill changes.
@@ -105,9 +107,9 @@ impl Invoice {
         self.invoice_numbers.get(id).map_or(id, String::as_str)
     }
 
-    /// The payer's entry in the contract.
+    /// The payer's details, from its profile and its entry in the contract.
     pub fn bill_to(&self) -> Option<&BillToDocument> {
-        BillToDocument::of(&self.contract.as_ref()?.bill_to, &self.body.payer)
+        self.recipient.as_ref().or_else(|| BillToDocument::of(&self.contract.as_ref()?.bill_to, &self.body.payer))
     }
 
     /// Whether the payer gets e-invoices.

@@ -2,5 +2,6 @@
 //! encoded outcomes pass through as bytes and never come here.
 
 pub mod bills;
+pub mod profiles;
 pub mod refusals;
 pub mod usage;

@@ -392,7 +392,9 @@ async fn check_contract(
     };
     let compiled = known(context, catalogues, &catalogue).await?;
     let own = contract.clone();
-    on_worker(context, move || own.check(compiled.as_deref(), hierarchy.as_ref())).await
+    let profile = super::recipient::profile_for(context, &contract.root, compiled.as_deref()).await?;
+    on_worker(context, move || super::recipient::check_contract(own, &profile, compiled.as_deref(), hierarchy.as_ref()))
+        .await
 }
 
 /// Whether the directory has the account where the way begins. Dates and what they would leave behind are for the

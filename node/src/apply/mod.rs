@@ -2,5 +2,6 @@
 
 mod backdating;
 pub mod job;
+pub mod recipient;
 pub mod step;
 pub mod upgrade;

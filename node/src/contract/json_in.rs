@@ -138,5 +138,6 @@ pub fn members_of(call: &Call) -> Vec<&'static Field> {
 
 /// Whether a request under this verb has its members in a JSON body.
 pub fn has_json_body(call: &Call, verb: &str) -> bool {
-    matches!(verb, "POST" | "PUT") && !fields::of(&call.method.input()).iter().any(|field| field.has(Form::Body))
+    matches!(verb, "POST" | "PUT" | "PATCH")
+        && !fields::of(&call.method.input()).iter().any(|field| field.has(Form::Body))
 }

@@ -11,7 +11,7 @@ use reckoner_client::task;
 use reckoner_client::trust::token::sha256;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{self, Caller};
@@ -21,7 +21,7 @@ use crate::drive::moves::rebalancer;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AccessChange, Change};
 use crate::tables::command::{Command, Outcome};
-use prost_reflect::{DynamicMessage, ReflectMessage as _};
+use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
 use reckoner_client::proto::Form;
 
 /// An answer waits no longer for its result to be written.
@@ -51,9 +51,7 @@ pub async fn begin(
     encoded: Option<&[u8]>,
 ) -> Result<u64, ApiError> {
     let mut about = json_out::outline(request, ITEMS_MAX);
-    for private in fields::of(&request.descriptor()).iter().filter(|field| field.has(Form::Private)) {
-        about.shift_remove(&private.name);
-    }
+    remove_private(&mut about, &request.descriptor());
     let about = shortened(about.into());
     let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
     let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
@@ -64,6 +62,18 @@ pub async fn begin(
         ))
     });
     Ok(written?.audit_entry)
+}
+
+/// Removes private fields at any depth, such as the names in the rows of an import.
+fn remove_private(members: &mut Map<String, Value>, message: &MessageDescriptor) {
+    for field in fields::of(message) {
+        if field.has(Form::Private) {
+            members.shift_remove(&field.name);
+        } else if let (fields::Shape::Object(inner), Some(value)) = (&field.shape, members.get_mut(&field.name)) {
+            let items = if let Value::Array(items) = value { &mut items[..] } else { std::slice::from_mut(value) };
+            items.iter_mut().filter_map(Value::as_object_mut).for_each(|item| remove_private(item, inner));
+        }
+    }
 }
 
 /// Writes what came of the call of that entry.

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 38] = [
+const TABLE: [(&str, Confinement, &str); 40] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -37,8 +37,8 @@ const TABLE: [(&str, Confinement, &str); 38] = [
     ("PRBOAGC", Open, "Access.WhoAmI"),
     ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
     ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties"),
-    ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments"),
-    ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart"),
+    ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments Profiles.Show"),
+    ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue Reports.Summary Reports.SummaryPart"),
     ("PRBA", Open, "Documents.Blob"),
     ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
@@ -51,6 +51,8 @@ const TABLE: [(&str, Confinement, &str); 38] = [
         "Documents.Apply Documents.ApplyText Documents.SignUp Documents.Import Documents.MoveAccount Documents.Job",
     ),
     ("B", Closed, "Bills.CloseAll Documents.PutCatalogue Documents.Effect Reports.TotalEffect Reports.EffectPart"),
+    ("B", ByCustomer, "Profiles.Create Profiles.Update"),
+    ("B", Open, "Profiles.Import"),
     ("RBOA", Closed, "Numbers.ListSeries"),
     ("RBA", Closed, "Numbers.Find"),
     ("BO", Closed, "Numbers.Resume"),

@@ -9,5 +9,6 @@ pub(crate) mod numbers;
 pub mod recall;
 pub mod roster;
 pub mod rows;
+mod search;
 pub mod shard_client;
 pub mod usage;

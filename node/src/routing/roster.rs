@@ -20,6 +20,7 @@ use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
+use super::search::SearchQuery;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal;
@@ -55,6 +56,8 @@ pub struct Page {
     pub after: Option<AccountId>,
     /// Hierarchies of it, at most.
     pub most: usize,
+    /// Only customers that match this query, unless it is empty.
+    pub search: String,
 }
 
 /// Where a cycle of a hierarchy stands.
@@ -159,6 +162,7 @@ pub async fn of(
             Freshness::Linearizable => None,
             Freshness::AtLeast(index) => Some(index),
         },
+        search: asked.page.as_ref().map(|page| page.search.clone()).unwrap_or_default(),
         most: asked.page.as_ref().map_or(0, |page| u32::try_from(page.most).unwrap_or(u32::MAX)),
         after: asked.page.iter().find_map(|page| page.after.as_ref()).map_or_else(String::new, ToString::to_string),
     };
@@ -229,6 +233,11 @@ fn part(
     let roots: Vec<&Root> = match &asked.page {
         _ if asked.counts_only => Vec::new(),
         _ if !asked.roots.is_empty() => asked.roots.iter().filter_map(find).collect(),
+        Some(page) if !page.search.is_empty() => {
+            let query = SearchQuery::new(&page.search);
+            let found = view.roots_matching(page.after.as_ref(), page.most, &|id, profile| query.matches(id, profile));
+            found.into_iter().filter_map(find).collect()
+        }
         Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().filter_map(find).collect(),
         None if asked.counts_plain => view.exceptions().collect(),
         None => view.roots().filter_map(|(_, name)| find(name)).collect(),
@@ -324,8 +333,11 @@ pub fn hierarchy(context: &Context, view: &View, root: &AccountId, shard: ShardI
         .iter()
         .rev()
         .find(|version| version.effective <= cycles.open && version.until.is_none_or(|until| cycles.open < until));
+    let profile = view.listed_profile(root)?;
     Ok(Hierarchy {
         customer: root.to_string(),
+        name: profile.name,
+        email: profile.email,
         catalogue: tree.catalogue.to_string(),
         currency: currency.map_or_else(String::new, |currency| currency.to_string()),
         payers: tree.payers().len() as u32,

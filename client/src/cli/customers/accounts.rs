@@ -10,6 +10,7 @@ use super::accounts_move;
 use crate::cli::Exit;
 use crate::cli::Globals;
 use crate::cli::output::Out;
+use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
 
@@ -47,8 +48,8 @@ pub struct ShowArguments {
 /// Runs `accounts ...`.
 pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match command {
-        AccountsCommand::List(arguments) => list(&arguments, globals, out).await,
-        AccountsCommand::Show(arguments) => show(&arguments, globals, out).await,
+        AccountsCommand::List(arguments) => list(&arguments, None, globals, out).await,
+        AccountsCommand::Show(arguments) => show(&globals.connect().await?, &arguments.account, None, out).await,
         AccountsCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
         AccountsCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
     }
@@ -57,6 +58,10 @@ pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Resu
 #[derive(Serialize)]
 struct HierarchyRow {
     customer: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    name: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    email: String,
     catalogue: String,
     currency: String,
     payers: u32,
@@ -89,8 +94,10 @@ struct AccountRow {
     until: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct AccountsReport {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    profile: Option<serde_json::Value>,
     customers: Vec<HierarchyRow>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accounts: Vec<AccountRow>,
@@ -104,6 +111,8 @@ fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
     });
     HierarchyRow {
         customer: hierarchy.customer.clone(),
+        name: hierarchy.name.clone(),
+        email: hierarchy.email.clone(),
         catalogue: hierarchy.catalogue.clone(),
         currency: hierarchy.currency.clone(),
         payers: hierarchy.payers,
@@ -130,10 +139,15 @@ fn instant(ns: i64) -> String {
     Timestamp(ns).to_string()
 }
 
-async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+pub(super) async fn list(
+    arguments: &ListArguments,
+    search: Option<String>,
+    globals: &Globals,
+    out: &Out,
+) -> Result<Exit, Error> {
     let client = globals.connect().await?;
     let customer = arguments.customer.as_ref().map(ToString::to_string).unwrap_or_default();
-    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
+    let mut listed = AccountsReport::default();
     let mut request = proto::ListAccountsRequest {
         customer: customer.clone(),
         page_size: PAGE,
@@ -141,7 +155,13 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
         freshness: None,
     };
     loop {
-        let reply = client.list_accounts(request.clone()).await?;
+        let reply = match search.clone() {
+            Some(query) => {
+                let page_token = request.page_token.clone();
+                client.search_customers(proto::SearchCustomersRequest { query, page_size: PAGE, page_token }).await?
+            }
+            None => client.list_accounts(request.clone()).await?,
+        };
         // With a root named, each page repeats the one hierarchy.
         if customer.is_empty() || listed.customers.is_empty() {
             listed.customers.extend(reply.customers.iter().map(hierarchy_row));
@@ -158,7 +178,9 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
         out.json(&listed);
         return Ok(Exit::Ok);
     }
-    if customer.is_empty() {
+    if search.is_some() && listed.customers.is_empty() {
+        out.say("no customers match the search");
+    } else if customer.is_empty() {
         if listed.customers.is_empty() {
             out.say("there are no customers yet");
             out.next("reckoner apply -f catalogue.yaml hierarchy.yaml");
@@ -175,9 +197,10 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
 }
 
 fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
+    let has_names = customers.iter().any(|row| !row.name.is_empty());
     let rows = customers.into_iter().map(|row| {
         let cycles: Vec<String> = row.cycles.iter().map(|cycle| format!("{} {}", cycle.cycle, cycle.state)).collect();
-        vec![
+        let mut cells = vec![
             row.customer,
             row.catalogue,
             row.currency,
@@ -186,9 +209,12 @@ fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
             row.shard.to_string(),
             row.contract.unwrap_or_default(),
             cycles.join(", "),
-        ]
+        ];
+        cells.extend(has_names.then_some(row.name));
+        cells
     });
-    let header = ["customer", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
+    let mut header = vec!["customer", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
+    header.extend(has_names.then_some("name"));
     out.table(&header, &[3, 4, 5], rows.collect());
 }
 
@@ -207,10 +233,15 @@ fn show_accounts(accounts: Vec<AccountRow>, out: &Out) {
     out.table(&["account", "customer", "payer", "group", "from", "until"], &[], rows.collect());
 }
 
-async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let client = globals.connect().await?;
-    let reply = client.show_account(&arguments.account).await?;
-    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
+/// `profile` is added to the JSON output.
+pub(super) async fn show(
+    client: &Client,
+    account: &AccountId,
+    profile: Option<serde_json::Value>,
+    out: &Out,
+) -> Result<Exit, Error> {
+    let reply = client.show_account(account).await?;
+    let mut listed = AccountsReport { profile, ..AccountsReport::default() };
     for membership in &reply.memberships {
         let Some(hierarchy) = &membership.hierarchy else { continue };
         if !listed.customers.iter().any(|row| row.customer == hierarchy.customer) {
@@ -229,7 +260,7 @@ async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result
     out.line("");
     show_hierarchies(listed.customers, out);
     if let Some(customer) = customer {
-        out.next(&format!("reckoner usage get --customer {customer} --account {}", arguments.account));
+        out.next(&format!("reckoner usage get --customer {customer} --account {account}"));
     }
     Ok(Exit::Ok)
 }

@@ -1,26 +1,24 @@
 //! `accounts import`: customers of one account each from a file of rows, CSV or JSON lines.
 
-use std::io::{BufRead as _, Read as _};
+use std::io::BufRead as _;
 use std::path::PathBuf;
 
 use clap::Args;
 use reckoner_shard::account::document::Grace;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::refusal::Reason;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::cli::output::{Out, count};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
+use crate::files::customer_rows::{self, Line};
 use crate::files::documents::{expand, load};
 use crate::files::input::Input;
 use crate::files::standard::{self, IMPORT_ROWS_MAX};
-use crate::proto::{CustomerRow, ImportRequest};
-
-/// The columns that a file may have.
-const COLUMNS: [&str; 4] = ["customer", "since", "contract", "catalogue"];
+use crate::proto::{CreateCustomerRequest, ImportCustomersRequest};
+use crate::wire::profiles::IMPORT_BYTES_MAX;
 
 /// Refused rows that are shown to people; `-o json` has all.
 const SHOWN_MAX: usize = 20;
@@ -31,8 +29,8 @@ const REFUSED_MAX: usize = 10_000;
 /// Arguments of `accounts import`.
 #[derive(Args, Clone, Debug)]
 pub struct CustomerImportArguments {
-    /// CSV or JSON Lines file with the fields `customer`, `since`, `contract` and `catalogue`. Pass `-` to read
-    /// standard input
+    /// CSV or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`, `contract`,
+    /// `catalogue` and the fields of a profile. Pass `-` to read standard input
     pub file: PathBuf,
     /// Default catalogue for imported customers whose row does not name a catalogue
     #[arg(long, value_name = "NAME")]
@@ -51,20 +49,6 @@ pub struct CustomerImportArguments {
     #[arg(long, default_value_t)]
     pub grace: Grace,
 }
-
-/// One row of the file.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Row {
-    customer: String,
-    since: Option<String>,
-    contract: Option<String>,
-    catalogue: Option<String>,
-}
-
-/// The number of a line, and its row or why it has none.
-type Line<R = Row> = (u64, Result<R, String>);
-type Lines<R> = Box<dyn Iterator<Item = Line<R>> + Send>;
 
 /// What `accounts import -o json` prints.
 #[derive(Default, Serialize)]
@@ -90,7 +74,7 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
         out.findings(&findings);
         return Ok(Exit::Failed);
     }
-    let terms = ImportRequest {
+    let terms = ImportCustomersRequest {
         catalogue: arguments.catalogue.as_ref().map(ToString::to_string).unwrap_or_default(),
         since: arguments.since.clone().unwrap_or_default(),
         close: arguments.close.clone(),
@@ -104,12 +88,12 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
     // Readers of one input share their position, so the lines are counted before the rows are read.
     let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));
     let total = total.map_err(|error| input.failed(&error))?;
-    let mut lines = lines(&input)?.peekable();
+    let mut lines = customer_rows::customers(&input)?.peekable();
     let (client, mut report) = (globals.connect().await?, ImportReport::default());
     let bar = out.progress(total, "rows");
     let mut sent = Ok(());
     while lines.peek().is_some() && sent.is_ok() {
-        let some: Vec<Line> = lines.by_ref().take(IMPORT_ROWS_MAX).collect();
+        let some = next_lines(&mut lines);
         bar.inc(some.len() as u64);
         sent = send(&client, terms.clone(), some, &mut report).await;
         if report.refused.len() >= REFUSED_MAX && lines.peek().is_some() {
@@ -128,59 +112,30 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
 }
 
-fn lines(input: &Input) -> Result<Lines<Row>, Error> {
-    if input.first_letter() == Some(b'{') {
-        let lines = (1..).zip(input.text()?.split(b'\n').map_while(Result::ok));
-        let lines = lines.filter(|(_, text)| !text.trim_ascii().is_empty());
-        return Ok(Box::new(
-            lines.map(|(line, text)| (line, serde_json::from_slice(&text).map_err(|why| why.to_string()))),
-        ));
+/// The lines for one request. It stops at half the size limit, which leaves room for the last row.
+fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequest>>) -> Vec<Line<CreateCustomerRequest>> {
+    let (mut some, mut bytes) = (Vec::new(), 0);
+    while some.len() < IMPORT_ROWS_MAX
+        && bytes < IMPORT_BYTES_MAX / 2
+        && let Some(line) = lines.next()
+    {
+        bytes += line.1.as_ref().map_or(0, prost::Message::encoded_len);
+        some.push(line);
     }
-    csv_lines(input, &COLUMNS)
-}
-
-/// The rows of a CSV file that has the column `customer`, which is the first of `columns`, and any of the others.
-pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result<Lines<R>, Error> {
-    // Every row ends with a line feed, so the reader then stands in the line after it. A carriage return is trimmed.
-    let mut form = csv::ReaderBuilder::new();
-    form.trim(csv::Trim::All).flexible(true).terminator(csv::Terminator::Any(b'\n'));
-    let mut reader = form.from_reader(input.text()?.chain(&b"\n"[..]));
-    let header = reader.headers().map_err(|error| input.failed(&error))?.clone();
-    if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !columns.contains(&name)) {
-        let (found, known) = (Vec::from_iter(&header).join(", "), columns[1..].join(", "));
-        return Err(input.failed(&format!(
-            "the CSV header [{found:.200}] is not valid; it must include the column `customer`, and may also include \
-             only these columns: {known}"
-        )));
-    }
-    let mut records = reader.into_records();
-    let numbered = std::iter::from_fn(move || Some((records.next()?, records.reader().position().line() - 1)));
-    let numbered = numbered.filter(|(record, _)| !record.as_ref().is_ok_and(|own| own.iter().all(str::is_empty)));
-    Ok(Box::new(numbered.map(move |(record, line)| {
-        let row = record.map_err(|why| why.to_string()).and_then(|record| match record.len() == header.len() {
-            true => record.deserialize(Some(&header)).map_err(|why| why.to_string()),
-            false => Err(format!(
-                "the row has {} cells, but the header has {}; check the commas and quotes",
-                record.len(),
-                header.len()
-            )),
-        });
-        (line, row)
-    })))
+    some
 }
 
 async fn send(
     client: &Client,
-    mut request: ImportRequest,
-    lines: Vec<Line>,
+    mut request: ImportCustomersRequest,
+    lines: Vec<Line<CreateCustomerRequest>>,
     report: &mut ImportReport,
 ) -> Result<(), Error> {
     let mut numbers = Vec::new();
     for (line, row) in lines {
         match row {
-            Ok(Row { customer, since, contract, catalogue }) => {
-                let [since, contract, catalogue] = [since, contract, catalogue].map(Option::unwrap_or_default);
-                request.rows.push(CustomerRow { customer, since, contract, catalogue });
+            Ok(row) => {
+                request.rows.push(row);
                 numbers.push(line);
             }
             Err(detail) => {
@@ -190,7 +145,7 @@ async fn send(
         }
     }
 
-    for (line, own) in numbers.into_iter().zip(client.import(request).await?.customers) {
+    for (line, own) in numbers.into_iter().zip(client.import_customers(request).await?.customers) {
         match own.refusal {
             Some(why) => {
                 report.refused.push(RefusedRow { line, customer: own.customer, reason: why.reason, detail: why.detail })

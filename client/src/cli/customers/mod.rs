@@ -7,6 +7,8 @@ pub mod catalogue;
 mod counterparts;
 pub mod diff;
 pub mod documents;
+pub(super) mod group;
 pub mod import;
+mod profiles;
 pub mod schema;
 pub mod subscriptions;

@@ -9,10 +9,11 @@ use reckoner_shard::base::refusal::Reason;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::Exit;
-use crate::cli::customers::accounts_import::{RefusedRow, csv_lines};
+use crate::cli::customers::accounts_import::RefusedRow;
 use crate::cli::output::{Out, count};
 use crate::client::Client;
 use crate::error::Error;
+use crate::files::customer_rows::csv_lines;
 use crate::files::input::Input;
 use crate::proto::{PutInstrumentRequest, PutOpeningRequest};
 

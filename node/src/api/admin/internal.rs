@@ -266,7 +266,7 @@ impl Internal for InternalService {
         let (roots, cycle) = (accounts_in(&request.roots)?, CycleId::from_ordinal(request.cycle));
         let after = accounts_in(Some(request.after).filter(|after| !after.is_empty()).as_slice())?.pop();
         let RootsRequest { details, counts_plain, counts_only, .. } = request;
-        let page = (request.most > 0).then_some(Page { after, most: request.most as usize });
+        let page = (request.most > 0).then_some(Page { after, most: request.most as usize, search: request.search });
         let asked =
             RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain, counts_only };
         let freshness = request.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);

@@ -79,7 +79,21 @@ impl AccountReader<'_> {
             caller.check_customer(&request.customer)?;
             return self.list_of(request).await;
         }
-        if caller.is_confined() { self.list_own_roots(caller, request).await } else { self.list_roots(request).await }
+        self.search(caller, request, "").await
+    }
+
+    /// A page of the customers that match a query. All match an empty one.
+    pub async fn search(
+        &self,
+        caller: &Caller,
+        page: ListAccountsRequest,
+        query: &str,
+    ) -> Result<ListAccountsReply, ApiError> {
+        if caller.is_confined() {
+            self.list_own_roots(caller, page, query).await
+        } else {
+            self.list_roots(page, query).await
+        }
     }
 
     pub async fn show(&self, caller: &Caller, request: ShowAccountRequest) -> Result<ShowAccountReply, ApiError> {
@@ -116,11 +130,12 @@ impl AccountReader<'_> {
         &self,
         caller: &Caller,
         mut request: ListAccountsRequest,
+        query: &str,
     ) -> Result<ListAccountsReply, ApiError> {
         let (rows, mut own) = (wire::page_rows(request.page_size), ListAccountsReply::default());
         request.page_size = u32::MAX;
         loop {
-            let page = self.list_roots(request.clone()).await?;
+            let page = self.list_roots(request.clone(), query).await?;
             own.customers.extend(page.customers.into_iter().filter(|row| caller.may_see(&row.customer)));
             (own.positions, request.page_token) = (page.positions, page.next_page_token);
             if own.customers.len() > rows {
@@ -133,13 +148,16 @@ impl AccountReader<'_> {
         }
     }
 
-    async fn list_roots(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
+    async fn list_roots(&self, request: ListAccountsRequest, query: &str) -> Result<ListAccountsReply, ApiError> {
         let rows = wire::page_rows(request.page_size);
         let after = Some(&request.page_token).filter(|token| !token.is_empty());
         let after = after.map(|token| AccountId::new(token).map_err(|_| wire::no_token(token))).transpose()?;
         let epoch = self.0.meta.state().epoch();
         let fresh = |shard| wire::freshness_in(request.freshness, shard);
-        let asked = RosterQuery { page: Some(Page { after, most: rows + 1 }), ..RosterQuery::default() };
+        let asked = RosterQuery {
+            page: Some(Page { after, most: rows + 1, search: query.to_owned() }),
+            ..RosterQuery::default()
+        };
         let parts = roster::all(self.0, &asked, fresh).await?;
         let positions = parts.iter().map(|part| wire::position_out(part.shard, part.position, epoch)).collect();
         // Beyond the end of a shard's full page others may come between.

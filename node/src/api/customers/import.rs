@@ -6,23 +6,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use reckoner_client::files::finding::Source;
-use reckoner_client::files::standard::{self, IMPORT_ROWS_MAX};
-use reckoner_client::proto::{CustomerRow, ImportRequest, SignUpReply, SignUpVerdict};
+use prost::Message as _;
+use reckoner_client::files::standard::IMPORT_ROWS_MAX;
+use reckoner_client::proto::{
+    CreateCustomerRequest, CustomerRow, ImportCustomersRequest, ImportRequest, SignUpReply, SignUpVerdict,
+};
+use reckoner_client::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
 use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId};
-use reckoner_shard::base::problem::Problem;
+use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment};
 use reckoner_shard::machine::enrolment::ENROLMENTS_MAX;
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::Catalogue;
 
-use super::texts;
-use crate::apply::job;
+use super::import_terms::{Terms, TermsTable};
+use crate::apply::upgrade::is_upgraded;
 use crate::base::error::{ApiError, refusal_out};
 use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
@@ -32,64 +32,52 @@ use crate::routing::shard_client;
 /// Bytes of the standard contracts of one call.
 const CONTRACTS_BYTES_MAX: usize = 1 << 20;
 
-/// Pairs of a catalogue and a contract in one call: each is checked, which may take a second.
-const TERMS_MAX: usize = 256;
-
 /// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
 const AHEAD_MAX_NS: i64 = 366 * DAY;
 
 /// Whether a customer was created, or why its row is refused.
 type Verdict = Result<bool, Refusal>;
 
-/// Catalogue and contract by their names; the contract's is empty for none.
-type Terms<'r> = (&'r str, &'r str);
+/// A valid row.
+struct NewCustomer {
+    /// Its position in the request.
+    at: usize,
+    name: AccountId,
+    day: u8,
+    fields: ProfileChange,
+}
 
-/// Customers of one shard by their terms and first cycle: the position of each row, its name and its day.
-type Groups<'r> = BTreeMap<(Terms<'r>, CycleId), Vec<(usize, AccountId, u8)>>;
+/// Customers of one shard, by the position of their terms and by their first cycle.
+type Groups = BTreeMap<(usize, CycleId), Vec<NewCustomer>>;
+
+/// Signs one customer up, and returns whether it is new.
+pub async fn one(context: &Arc<Context>, caller: &Caller, row: CreateCustomerRequest) -> Result<bool, ApiError> {
+    let (is_start_implied, since) = (row.since.is_empty(), caller::now(context).date().to_string());
+    let request = ImportCustomersRequest { since, rows: vec![row], ..ImportCustomersRequest::default() };
+    Ok(create(context, caller, &request, is_start_implied).await?.remove(0)?)
+}
+
+/// Imports rows without profiles or plans.
+pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest) -> Result<SignUpReply, ApiError> {
+    let ImportRequest { catalogue, since, close, grace, contracts, rows } = request;
+    let rows = rows.into_iter().map(|CustomerRow { customer, since, contract, catalogue }| CreateCustomerRequest {
+        customer,
+        since,
+        contract,
+        catalogue,
+        ..CreateCustomerRequest::default()
+    });
+    many(context, caller, ImportCustomersRequest { catalogue, since, close, grace, contracts, rows: rows.collect() })
+        .await
+}
 
 /// Creates the customer of each row. A row that is refused holds no other up.
-pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest) -> Result<SignUpReply, ApiError> {
-    admit(context, caller, &request)?;
-    let (close, grace) = cycles_of(&request)?;
-    let contracts = contracts_of(context, request.contracts.clone()).await?;
-    let canonical: Vec<Vec<u8>> = contracts.values().map(ContractDocument::canonical).collect();
-    super::newer_fields::check(context, &Vec::from_iter(canonical.iter().map(Vec::as_slice))).await?;
-    let map =
-        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
-
-    let latest = Timestamp(caller::now(context).0.saturating_add(AHEAD_MAX_NS));
-
-    // Rows are sorted by shard, and each of their terms is checked once.
-    let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
-    let mut shards: BTreeMap<ShardId, Groups<'_>> = BTreeMap::new();
-    let mut checked: BTreeMap<Terms<'_>, Result<Enrolment, Refusal>> = BTreeMap::new();
-    for (at, row) in request.rows.iter().enumerate() {
-        let terms = (or(&row.catalogue, &request.catalogue), row.contract.as_str());
-        if !checked.contains_key(&terms) && checked.len() < TERMS_MAX {
-            checked.insert(terms, enrolment_of(context, terms, &contracts, (close, grace)).await?);
-        }
-        let too_many = || {
-            invalid(format!(
-                "the request uses more than {TERMS_MAX} combinations of catalogue and contract; \
-                 split it into smaller requests"
-            ))
-        };
-        let customer = customer_of(caller, row, &request, latest).and_then(|customer| {
-            checked.get(&terms).ok_or_else(too_many)?.as_ref().map(|_| customer).map_err(Refusal::clone)
-        });
-        match customer {
-            Ok((name, first, day)) => {
-                let groups = shards.entry(map.shard_of(slot_of(name.as_str()))).or_default();
-                groups.entry((terms, first)).or_default().push((at, name, day));
-            }
-            Err(refusal) => verdicts[at] = Err(refusal),
-        }
-    }
-
-    let enrolled = try_join_all(shards.into_iter().map(|(shard, groups)| enrol(context, shard, groups, &checked)));
-    for (at, verdict) in enrolled.await?.into_iter().flatten() {
-        verdicts[at] = verdict.map_err(|own| Refusal::new(own.reason, caller.hide_others(&own.detail)));
-    }
+pub async fn many(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: ImportCustomersRequest,
+) -> Result<SignUpReply, ApiError> {
+    let verdicts = create(context, caller, &request, false).await?;
     let refused = verdicts.iter().filter(|verdict| verdict.is_err()).count() as u32;
     let customers = (1..).zip(request.rows).zip(verdicts).map(|((line, row), verdict)| {
         let word = verdict.as_ref().map_or("refused", |is_new| if *is_new { "created" } else { "same" });
@@ -99,8 +87,72 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
     Ok(SignUpReply { customers: customers.collect(), refused })
 }
 
+async fn create(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: &ImportCustomersRequest,
+    is_start_implied: bool,
+) -> Result<Vec<Verdict>, ApiError> {
+    admit(context, caller, request)?;
+    let (mut table, map) = (TermsTable::new(context, &request.contracts).await?, shard_client::map(context)?);
+    let latest = Timestamp(caller::now(context).0.saturating_add(AHEAD_MAX_NS));
+
+    // Rows are sorted by shard, and each of their terms is checked once.
+    let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
+    let mut shards: BTreeMap<ShardId, Groups> = BTreeMap::new();
+    for (at, row) in request.rows.iter().enumerate() {
+        let checked = async {
+            let ((name, first, day), fields) = (customer_of(caller, row, request, latest)?, sign_up_fields(row)?);
+            let terms =
+                table.position_of(terms_of(row, request)?, CustomerProfile::default().changed(&fields)?).await?;
+            Ok(((terms, first), NewCustomer { at, name, day, fields }))
+        };
+        match checked.await {
+            Ok((group, customer)) => {
+                let groups = shards.entry(map.shard_of(slot_of(customer.name.as_str()))).or_default();
+                groups.entry(group).or_default().push(customer);
+            }
+            Err(ApiError::Refused(refusal)) if !refusal.reason.heals() => verdicts[at] = Err(refusal),
+            Err(error) => return Err(error),
+        }
+    }
+    if is_start_implied || shards.values().flat_map(Groups::values).any(|rows| has_profiles(rows)) {
+        check_upgraded(context).await?;
+    }
+
+    table.enrolments.iter_mut().for_each(|enrolment| enrolment.is_start_implied = is_start_implied);
+    let enrolled = shards.into_iter().map(|(shard, groups)| enrol(context, shard, groups, &table.enrolments));
+    for (at, verdict) in try_join_all(enrolled).await?.into_iter().flatten() {
+        verdicts[at] = verdict.map_err(|own| Refusal::new(own.reason, caller.hide_others(&own.detail)));
+    }
+    Ok(verdicts)
+}
+
+fn has_profiles(rows: &[NewCustomer]) -> bool {
+    rows.iter().any(|row| row.fields != ProfileChange::default())
+}
+
+/// A node of an older release would ignore profiles and search queries.
+pub async fn check_upgraded(context: &Context) -> Result<(), ApiError> {
+    if is_upgraded(context).await {
+        return Ok(());
+    }
+    Err(ApiError::unavailable(
+        "sign-ups, profiles and search need every node to run this release; finish the upgrade and try again",
+    ))
+}
+
+/// Rejects a token that is restricted to other kinds of document.
+pub fn check_kind(caller: &Caller, kind: &str) -> Result<(), ApiError> {
+    let kinds = &caller.grant().documents;
+    if allows(kinds, kind) {
+        return Ok(());
+    }
+    Err(ApiError::forbidden(format!("{} may apply only documents of kind {}", caller.name(), kinds.join(", "))))
+}
+
 /// What concerns the call as a whole: its size, the caller's grant, the room on disks and in memory.
-fn admit(context: &Context, caller: &Caller, request: &ImportRequest) -> Result<(), ApiError> {
+fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -> Result<(), ApiError> {
     let bytes: usize = request.contracts.iter().map(String::len).sum();
     if request.rows.len() > IMPORT_ROWS_MAX || bytes > CONTRACTS_BYTES_MAX {
         let detail = format!(
@@ -109,13 +161,15 @@ fn admit(context: &Context, caller: &Caller, request: &ImportRequest) -> Result<
         );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
-    let kinds = &caller.grant().documents;
-    if !allows(kinds, "Hierarchy") || (!request.contracts.is_empty() && !allows(kinds, "Contract")) {
-        return Err(ApiError::forbidden(format!(
-            "{} may apply only documents of kind {}",
-            caller.name(),
-            kinds.join(", ")
-        )));
+    if request.rows.iter().map(CreateCustomerRequest::encoded_len).sum::<usize>() > IMPORT_BYTES_MAX {
+        let detail = format!("the rows exceed the limit of {IMPORT_BYTES_MAX} bytes; split them into several requests");
+        return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
+    }
+    cycles_of(&request.close, &request.grace).map_err(|refusal| ApiError::invalid(refusal.detail))?;
+    check_kind(caller, "Hierarchy")?;
+    if !request.contracts.is_empty() || request.rows.iter().any(|row| !row.plan.is_empty() || !row.contract.is_empty())
+    {
+        check_kind(caller, "Contract")?;
     }
     if context.admission.memory_is_short() {
         let message = format!("node {} has exceeded its memory limit; add nodes, or try again later", context.node);
@@ -124,80 +178,39 @@ fn admit(context: &Context, caller: &Caller, request: &ImportRequest) -> Result<
     Ok(context.disks.admit(|| context.voters())?)
 }
 
-fn cycles_of(request: &ImportRequest) -> Result<(Close, Grace), ApiError> {
-    let close = match request.close.as_str() {
+fn terms_of<'r>(row: &'r CreateCustomerRequest, request: &'r ImportCustomersRequest) -> Result<Terms<'r>, Refusal> {
+    let cycles = cycles_of(or(&row.close, &request.close), or(&row.grace, &request.grace))?;
+    let catalogue = or(&row.catalogue, &request.catalogue);
+    Ok(Terms { catalogue, contract: &row.contract, plan: &row.plan, seats: &row.seats, cycles })
+}
+
+fn cycles_of(close: &str, grace: &str) -> Result<(Close, Grace), Refusal> {
+    let close = match close {
         "" | "automatic" => Close::Automatic,
         "manual" => Close::Manual,
         other => {
-            return Err(ApiError::invalid(format!(
+            return Err(invalid(format!(
                 "'{other:.32}' is not a valid value for `close`; use `automatic` or `manual`"
             )));
         }
     };
-    let grace = Some(&request.grace).filter(|own| !own.is_empty()).map_or(Ok(Grace::default()), |own| own.parse());
-    Ok((close, grace.map_err(|error| ApiError::invalid(format!("{error:.200}")))?))
-}
-
-async fn contracts_of(context: &Context, texts: Vec<String>) -> Result<BTreeMap<String, ContractDocument>, ApiError> {
-    let all = texts.concat();
-    let _room = texts::room(context, all.as_bytes())?;
-    let source = |(at, text)| Arc::new(Source { name: format!("contracts[{at}]"), text });
-    let sources: Vec<Arc<Source>> = texts.into_iter().enumerate().map(source).collect();
-    texts::on_worker(context, move || standard::read_all(&sources).map_err(|findings| texts::refusal(&findings))).await
-}
-
-/// An enrolment on these terms that has no customers yet, or why nobody can have them.
-async fn enrolment_of(
-    context: &Arc<Context>,
-    (catalogue, contract): Terms<'_>,
-    contracts: &BTreeMap<String, ContractDocument>,
-    (close, grace): (Close, Grace),
-) -> Result<Result<Enrolment, Refusal>, ApiError> {
-    let compiled = job::newest_catalogue(context, catalogue).await?;
-    let (Ok(catalogue), Some(compiled)) = (CatalogueName::new(catalogue), compiled) else {
-        let detail = format!("catalogue '{catalogue:.128}' does not exist; use a name from 'catalogue list'");
-        return Ok(Err(Refusal::new(Reason::UnknownCatalogue, detail)));
-    };
-    let enrolment = Enrolment { catalogue, close, grace, contract: None, first: CycleId::FIRST, customers: Vec::new() };
-    if contract.is_empty() {
-        return Ok(Ok(enrolment));
-    }
-    let Some(document) = contracts.get(contract).cloned() else {
-        let known: Vec<&str> = contracts.keys().map(String::as_str).collect();
-        let detail = format!(
-            "the row refers to contract '{contract:.128}', which the import request does not include; the request \
-             includes the contracts [{:.200}]",
-            known.join(", ")
-        );
-        return Ok(Err(Refusal::new(Reason::NotFound, detail)));
-    };
-    texts::on_worker(context, move || Ok(with_contract(enrolment, &document, &compiled))).await
-}
-
-fn with_contract(
-    enrolment: Enrolment,
-    document: &ContractDocument,
-    catalogue: &Catalogue,
-) -> Result<Enrolment, Refusal> {
-    let hierarchy =
-        Hierarchy::single(&document.root, &catalogue.name, CycleId::FIRST, enrolment.close, enrolment.grace);
-    if let Some(problem) = document.check(Some(catalogue), Some(&hierarchy)).into_iter().find(Problem::is_error) {
-        let name = document.name.as_deref().unwrap_or_default();
-        return Err(Refusal::new(Reason::InvalidDocument, format!("contract '{name}': {problem}")));
-    }
-    Ok(Enrolment { contract: Some(document.canonical()), ..enrolment })
+    let grace = Some(grace).filter(|own| !own.is_empty()).map_or(Ok(Grace::default()), |own| own.parse());
+    Ok((close, grace.map_err(|error| invalid(format!("{error:.200}")))?))
 }
 
 /// Name, first cycle and first day of a row's customer.
 fn customer_of(
     caller: &Caller,
-    row: &CustomerRow,
-    request: &ImportRequest,
+    row: &CreateCustomerRequest,
+    request: &ImportCustomersRequest,
     latest: Timestamp,
 ) -> Result<(AccountId, CycleId, u8), Refusal> {
     let name = AccountId::new(&row.customer).map_err(|error| invalid(format!("customer: {error}")))?;
     caller.check_customer(&row.customer)?;
     let text = or(&row.since, &request.since);
+    if text.is_empty() {
+        return Err(invalid("the row has no start date; set `since` in the row or for the whole import".to_owned()));
+    }
     let since = text.parse().ok().filter(|since: &Timestamp| since.0 % DAY == 0 && since.check_range("since").is_ok());
     let since = since.ok_or_else(|| {
         invalid(format!(
@@ -216,24 +229,31 @@ fn customer_of(
 async fn enrol(
     context: &Arc<Context>,
     shard: ShardId,
-    groups: Groups<'_>,
-    checked: &BTreeMap<Terms<'_>, Result<Enrolment, Refusal>>,
+    groups: Groups,
+    enrolments: &[Enrolment],
 ) -> Result<Vec<(usize, Verdict)>, ApiError> {
     let (groups, mut verdicts) = (Vec::from_iter(groups), Vec::new());
     for part in groups.chunks(ENROLMENTS_MAX) {
         let mut commands = Vec::new();
         for ((terms, first), rows) in part {
-            let customers = rows.iter().map(|(_, name, day)| (name.clone(), *day)).collect();
-            commands.push(Command::Enrol(Enrolment { first: *first, customers, ..checked[terms].clone()? }));
+            let customers = rows.iter().map(|row| (row.name.clone(), row.day)).collect();
+            let profiles =
+                if has_profiles(rows) { rows.iter().map(|row| row.fields.clone()).collect() } else { Vec::new() };
+            commands.push(Command::Enrol(Enrolment {
+                first: *first,
+                customers,
+                profiles,
+                ..enrolments[*terms].clone()
+            }));
         }
         for ((_, rows), outcome) in part.iter().zip(shard_client::execute(context, shard, &commands).await?.0) {
             match outcome {
                 CommandOutcome::Done(Done::Enrolled { same, refused }) => {
-                    verdicts.extend(same.into_iter().map(|at| (rows[at as usize].0, Ok(false))));
-                    verdicts.extend(refused.into_iter().map(|(at, refusal)| (rows[at as usize].0, Err(refusal))));
+                    verdicts.extend(same.into_iter().map(|at| (rows[at as usize].at, Ok(false))));
+                    verdicts.extend(refused.into_iter().map(|(at, refusal)| (rows[at as usize].at, Err(refusal))));
                 }
                 CommandOutcome::Refused(refusal) => {
-                    verdicts.extend(rows.iter().map(|row| (row.0, Err(refusal.clone()))))
+                    verdicts.extend(rows.iter().map(|row| (row.at, Err(refusal.clone()))))
                 }
                 other => {
                     return Err(ApiError::unavailable(format!(

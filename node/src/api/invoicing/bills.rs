@@ -155,7 +155,7 @@ impl Bills for BillsService {
         }
         let mut bills = Vec::with_capacity(found.len());
         for bill in &found {
-            bills.push(issued_out(&body_of(&self.0, &root, bill).await?, bill, form));
+            bills.push(issued_out(&read.view, &body_of(&self.0, &root, bill).await?, bill, form));
         }
         Ok(Response::new(self.reply(shard, &read, bills)))
     }

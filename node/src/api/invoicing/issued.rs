@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
-use reckoner_client::proto::{Bill, BillForm, BillSummary};
+use reckoner_client::proto::{Bill, BillForm, BillProfile, BillSummary};
 use reckoner_client::wire::bills as out;
+use reckoner_client::wire::profiles::bill_profile_out;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -238,8 +239,18 @@ async fn decode<T: Send + 'static>(
     found.map_err(|error| ApiError::Broken { message: format!("bill {number}: {error}") })
 }
 
+/// The number of the bill whose recipient a bill has. A void's credit note has that of the voided bill.
+pub fn recipient_number(body: &BillBody, number: u64) -> u64 {
+    body.refund.as_ref().filter(|_| body.is_void()).map_or(number, |voided| voided.number)
+}
+
+/// The profile that a payer's bill was issued under. Only the customer's root account has one.
+pub fn profile_of(view: &View, root: &AccountId, payer: &AccountId, number: u64) -> Option<BillProfile> {
+    view.profile_history(root).ok().filter(|_| payer == root)?.of_bill(number).map(bill_profile_out)
+}
+
 /// A bill with its envelope.
-pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
+pub fn issued_out(view: &View, body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
     let envelope = &bill.envelope;
     let first = envelope.previous == [0; 32];
     Bill {
@@ -249,6 +260,7 @@ pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill
         kind: bill.kind.name().to_owned(),
         issued_at_ns: Some(envelope.issued_at.0),
         previous_hash: if first { bytes::Bytes::new() } else { envelope.previous.to_vec().into() },
+        profile: profile_of(view, &body.root, &body.payer, recipient_number(body, envelope.number)),
         ..out::bill(body, form)
     }
 }

@@ -68,6 +68,7 @@ pub async fn overview(
             customer,
             payer,
             state,
+            name: own.name.clone(),
             currency: own.currency.clone(),
             billed,
             unbilled,

@@ -111,15 +111,17 @@ pub async fn journal(context: &Context, request: ExportJournalRequest) -> Result
 }
 
 /// Who stands on a customer's next bill.
-pub async fn parties(context: &Context, customer: &str) -> Result<PartiesReply, ApiError> {
+pub async fn parties(context: &Arc<Context>, customer: &str) -> Result<PartiesReply, ApiError> {
     let (customer, reader) = (wire::account_in(customer)?, reader(context));
+    let profile = wire::read_of(context, &customer, None).await?.1.view.profile(&customer)?;
     let documents = context.client.documents(&customer, None).await.map_err(ApiError::of_client)?;
     let issuer = match documents.catalogue.and_then(|own| own.hash[..].try_into().ok()) {
         Some(hash) => reader.seller(hash).await.map_err(ApiError::of_client)?.issuer.name.clone(),
         None => String::new(),
     };
     let contract = documents.contracts.last().and_then(|own| ContractDocument::from_json(&own.json).ok());
-    let name = contract.and_then(|own| BillToDocument::of(&own.bill_to, &customer)?.name.clone());
+    let of_contract = || BillToDocument::of(&contract?.bill_to, &customer)?.name.clone();
+    let name = Some(profile.name).filter(|name| !name.is_empty()).or_else(of_contract);
     Ok(PartiesReply { issuer, name: name.unwrap_or(customer.to_string()) })
 }
 

@@ -104,7 +104,12 @@ impl RequestedRun<'_> {
             let numbers: BTreeSet<&String> = of_cycle.iter().map(|bill| &bill.number).collect();
             for bill in issued::of_cycle(context, &read.view, root, cycle).await? {
                 if numbers.contains(&issued::number_of(&bill.envelope)) {
-                    bills.push(issued::issued_out(&issued::body_of(context, root, &bill).await?, &bill, form));
+                    bills.push(issued::issued_out(
+                        &read.view,
+                        &issued::body_of(context, root, &bill).await?,
+                        &bill,
+                        form,
+                    ));
                 }
             }
         }

@@ -82,6 +82,10 @@ fn notes(Preview { view, bodies }: &Preview) -> Result<Vec<String>, Refusal> {
     let cycles = view.cycles(root)?;
     let Some(run) = cycles.run.as_ref().filter(|run| run.cause.rates_cycle()) else { return Ok(notes) };
 
+    let profiles = view.profile_history(root)?;
+    if voided.payer == *root && profiles.of_bill(issued::recipient_number(voided, 0)) != profiles.of_bill(u64::MAX) {
+        notes.push("the new bill uses the customer's current profile, which has changed".to_owned());
+    }
     if run.inputs.contract.map(|(_, hash)| hash) != voided.contract.as_ref().and_then(|own| own.own_hash()) {
         notes.push(match view.contracts(root)?.iter().find(|own| own.effective > cycle) {
             Some(next) => format!(

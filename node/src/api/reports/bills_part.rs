@@ -7,12 +7,15 @@ use reckoner_client::customers::CycleState;
 use reckoner_client::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::billing::codec;
+use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use reckoner_shard::machine::roots::Root;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::SlotScan;
+use crate::api::invoicing::issued;
 use crate::api::metering::counters;
 use crate::api::wire;
 use crate::base::error::ApiError;
@@ -86,8 +89,14 @@ fn bills_of(
 ) -> Option<CustomerBills> {
     let mut own = CustomerBills::default();
     for bill in month.bills(root)? {
+        let body = month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?;
+        let recipient = match bill.kind {
+            Kind::Void => issued::recipient_number(&codec::decode(&body).ok()?, bill.number),
+            _ => bill.number,
+        };
         own.bills.push(Bill {
-            body: month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?.into(),
+            body: body.into(),
+            profile: issued::profile_of(scan.view(), root.name(), &bill.payer, recipient),
             body_hash: bill.body_hash.to_vec().into(),
             number: bill_number(&bill.payer, bill.number),
             invoice_number: bill.invoice_number.as_deref().unwrap_or_default().to_owned(),

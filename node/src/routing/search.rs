@@ -1,0 +1,23 @@
+//! Matches customers against a search query, ignoring case and accents.
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::profile::CustomerProfile;
+
+/// The words that a customer's details must all contain.
+pub struct SearchQuery(Vec<String>);
+
+impl SearchQuery {
+    pub fn new(text: &str) -> SearchQuery {
+        SearchQuery(text.split_whitespace().map(search_form).collect())
+    }
+
+    pub fn matches(&self, customer: &AccountId, profile: &CustomerProfile) -> bool {
+        let tax_id = profile.tax_id.replace(' ', "");
+        let text = search_form(&[customer.as_str(), &profile.name, &profile.email, &tax_id].join(" "));
+        self.0.iter().all(|word| text.contains(word))
+    }
+}
+
+fn search_form(text: &str) -> String {
+    text.to_lowercase()
+}

@@ -50,10 +50,11 @@ export function may(operation: Operation): boolean {
 /** Verb, address and body of a call. Fields go into the path where it names them; `text` is a body as it stands. */
 export function requestOf(operation: Operation, fields: Fields = {}, text?: string) {
   const { verb, path } = OPERATIONS[operation];
-  const given = Object.entries(fields).filter(([, value]) => value !== undefined && value !== "");
+  // In a PATCH, an empty string removes a value.
+  const given = Object.entries(fields).filter(([, value]) => value !== undefined && (value !== "" || verb === "PATCH"));
   const rest = given.filter(([name]) => !path.includes(`{${name}}`));
   const filled = path.replace(/{(\w+)}/g, (_, name) => encodeURIComponent(String(fields[name] ?? "")));
-  if (text === undefined && (verb === "POST" || verb === "PUT")) {
+  if (text === undefined && ["POST", "PUT", "PATCH"].includes(verb)) {
     return { verb, url: filled, body: JSON.stringify(Object.fromEntries(rest)) };
   }
   const query = new URLSearchParams(rest.map(([name, value]) => [name, String(value)]));

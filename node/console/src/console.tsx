@@ -8,7 +8,7 @@ import { Access } from "./pages/access";
 import { Estimate, IssuedBill } from "./pages/bill";
 import { Bills } from "./pages/bills";
 import { Cluster } from "./pages/cluster";
-import { Customer, Customers, customersFrom } from "./pages/customers";
+import { Customer, Customers, findCustomers } from "./pages/customers";
 import { Events } from "./pages/events";
 import { Jobs } from "./pages/jobs";
 import { PriceChange, Prices } from "./pages/prices";
@@ -222,7 +222,7 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
   );
 }
 
-/** Customers by the beginning of their names, an account by its whole name, and a bill by its number. */
+/** Customers by ID, name or e-mail address, an account by its whole name, and a bill by its number. */
 async function find(text: string): Promise<[name: string, kind: string, target: string][]> {
   if (!text) return [];
   const ownerOf = (account?: string) =>
@@ -233,13 +233,13 @@ async function find(text: string): Promise<[name: string, kind: string, target: 
         )
       : undefined;
   const [{ customers }, owner, biller] = await Promise.all([
-    customersFrom(text, undefined, 8),
+    findCustomers(text, undefined, 8),
     ownerOf(text),
     ownerOf(/^(.+)-\d{4,}$/.exec(text)?.[1]),
   ]);
-  const found = customers.map(({ customer }): [string, string, string] => [
+  const found = customers.map(({ customer, name }): [string, string, string] => [
     customer,
-    "customer",
+    name || "customer",
     link(["customers", customer]),
   ]);
   if (owner && owner !== text)

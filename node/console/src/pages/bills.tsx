@@ -235,8 +235,11 @@ function Attention({ cycle, rows }: { cycle: string; rows: Row[] }) {
   );
 }
 
+const searchForm = (text: string) => text.normalize("NFKD").replace(/\p{M}/gu, "").toUpperCase();
+
 function Payers({ cycle, rows, query, empty }: { cycle: string; rows: Row[]; query: Query; empty: string }) {
-  const isFound = (row: Row) => `${row.customer} ${row.payer}`.toLowerCase().includes(query.q?.toLowerCase() ?? "");
+  const isFound = (row: Row) =>
+    searchForm(`${row.customer} ${row.payer} ${row.name}`).includes(searchForm(query.q ?? ""));
   const shown = rows
     .filter(FILTERS[query.show ?? ""]?.[1] ?? (() => true))
     .filter(isFound)
@@ -259,6 +262,7 @@ function Payers({ cycle, rows, query, empty }: { cycle: string; rows: Row[]; que
 
       columns={[
         { name: "Customer", cell: (row) => <a href={target(row)}>{row.customer}</a> },
+        rows.some((row) => row.name) && { name: "Name", as: "wide", cell: (row) => row.name },
         rows.some((row) => row.problem) && {
           name: "Error",
           as: "prose",

@@ -1,5 +1,5 @@
 // All customers, and one of them: its months, bills, accounts and contract.
-import { call, may, Problem } from "../api";
+import { call, may } from "../api";
 import { changed, link, type Query, useLoad } from "../hooks";
 import { count, monthName, number } from "../numbers";
 import {
@@ -12,7 +12,6 @@ import {
   Loaded,
   Notice,
   Opener,
-  Options,
   Page,
   Select,
   Status,
@@ -23,37 +22,47 @@ import {
 import { BillList, SoFar, Terms } from "./account";
 import { Feed, Watches } from "./feed";
 import { Payments } from "./payments";
+import { Profile, SignUp } from "./profile";
 
 const PAGE = 50;
 const TABS = [
   ["", "Overview"],
+  ["profile", "Profile"],
   ["payments", "Payments"],
   ["accounts", "Accounts"],
   ["contract", "Contract"],
 ];
 
-/** The customers whose names begin with a text. A page token is the name before its page. */
-export async function customersFrom(start: string, after?: string, page_size = PAGE) {
-  const page = await call("Documents.ListAccounts", { page_size, page_token: after ?? start });
-  const customers = page.customers.filter((own) => own.customer.startsWith(start));
-  const next = customers.length === page.customers.length ? page.next_page_token : "";
+/** A search reads every customer, so it waits for a pause in typing. */
+const TYPING_PAUSE_MS = 150;
+let latestQuery = "";
+
+/** A page of the customers that match a query. The one whose ID is the query comes first. */
+export async function findCustomers(query: string, after?: string, page_size = PAGE) {
+  latestQuery = query;
+  if (query) await new Promise((resolve) => setTimeout(resolve, TYPING_PAUSE_MS));
+  if (query && query !== latestQuery) return { customers: [], next: "" };
+  const page = await call("Profiles.Search", { query, page_size, page_token: after });
   const exactly =
-    start && !after
-      ? await call("Documents.ListAccounts.2", { customer: start, page_size: 1 }).catch(() => undefined)
+    query && !after
+      ? await call("Documents.ListAccounts.2", { customer: query, page_size: 1 }).catch(() => undefined)
       : undefined;
-  return { customers: [...(exactly?.customers ?? []), ...customers], next };
+  const others = page.customers.filter((own) => own.customer !== query);
+  return { customers: [...(exactly?.customers ?? []), ...others], next: page.next_page_token };
 }
 
 export function Customers({ query }: { query: Query }) {
-  const after = query.after?.startsWith(query.q ?? "") ? query.after : undefined;
-  const state = useLoad(() => customersFrom(query.q ?? "", after), [query.q, after], 15);
+  // A page token belongs to the search that it came from.
+  const search = query.q ?? "";
+  const after = (query.of ?? "") === search ? query.after : undefined;
+  const state = useLoad(() => findCustomers(search, after), [search, after], search ? 0 : 15);
   return (
     <Page
       title="Customers"
       actions={
-        may("Documents.PutCustomer") &&
+        may("Profiles.Create") &&
         may("Documents.ListCatalogues") && (
-          <Opener label="New customer…" tone="primary">
+          <Opener label="New customer…" tone="primary" onClose={state.reload}>
             <SignUp />
           </Opener>
         )
@@ -61,7 +70,7 @@ export function Customers({ query }: { query: Query }) {
     >
       <Card>
         <div class="filters">
-          <Input label="Name starts with" name="q" type="search" value={query.q} />
+          <Input label="Name, ID or e-mail" name="q" type="search" value={query.q} />
         </div>
         <Loaded state={state}>
           {({ customers, next }) => (
@@ -73,6 +82,7 @@ export function Customers({ query }: { query: Query }) {
                 empty={query.q ? "No customers match your search." : "No customers yet."}
                 columns={[
                   { name: "Customer", cell: (own) => <a href={link(["customers", own.customer])}>{own.customer}</a> },
+                  customers.some((own) => own.name) && { name: "Name", as: "prose", cell: (own) => own.name },
                   { name: "Catalogue", as: "wide", cell: (own) => own.catalogue },
                   { name: "Since", as: "wide", cell: (own) => monthName(own.first_cycle) },
                   { name: "Accounts", as: "number wide", cell: (own) => number(own.accounts) },
@@ -90,7 +100,7 @@ export function Customers({ query }: { query: Query }) {
                   },
                 ]}
               />
-              <Pages after={after} next={next} />
+              <Pages after={after} next={next} search={search} />
             </>
           )}
         </Loaded>
@@ -99,7 +109,7 @@ export function Customers({ query }: { query: Query }) {
   );
 }
 
-const Pages = ({ after, next }: { after?: string; next: string }) => (
+const Pages = ({ after, next, search = "" }: { after?: string; next: string; search?: string }) => (
   <p class="more">
     {after && (
       <a class="button" href={changed({ after: "" })}>
@@ -107,47 +117,12 @@ const Pages = ({ after, next }: { after?: string; next: string }) => (
       </a>
     )}
     {next && (
-      <a class="button" href={changed({ after: next })}>
+      <a class="button" href={changed({ after: next, of: search })}>
         Next page ›
       </a>
     )}
   </p>
 );
-
-function SignUp() {
-  const state = useLoad(() => call("Documents.ListCatalogues"), []);
-  const signUp = async ({ customer, catalogue }: Record<string, string>) => {
-    const { verdict } = await call("Documents.PutCustomer", { customer }, JSON.stringify({ catalogue }));
-    if (verdict === "same") throw new Problem(`customer ${customer} already exists; choose another name`);
-    return (
-      <Notice tone="good">
-        Customer <a href={link(["customers", customer])}>{customer}</a> was created. Billing starts this month.
-      </Notice>
-    );
-  };
-  return (
-    <Loaded state={state}>
-      {({ versions }) =>
-        !versions.length ? (
-          <p>
-            A customer requires a catalogue. <a href="#/prices/change">Create a catalogue first.</a>
-          </p>
-        ) : (
-          <Form submit="Create customer" action={signUp}>
-            <Field label="Name (cannot be changed later)">
-              <input name="customer" required />
-            </Field>
-            <Field label="Catalogue">
-              <select name="catalogue" required>
-                <Options of={[...new Set(versions.map((own) => own.version!.name))]} />
-              </select>
-            </Field>
-          </Form>
-        )
-      }
-    </Loaded>
-  );
-}
 
 export function Customer({ customer, query }: { customer: string; query: Query }) {
   const state = useLoad(
@@ -156,15 +131,9 @@ export function Customer({ customer, query }: { customer: string; query: Query }
     15,
   );
   const [own, tab] = [state.value?.customers[0], query.tab ?? ""];
-  const parties = useLoad(() => call("Bills.Parties", { customer }), [customer]).value;
   const lead =
     own &&
-    [
-      parties?.name !== customer && parties?.name,
-      `catalogue ${own.catalogue}`,
-      count(own.accounts, "account"),
-      `since ${monthName(own.first_cycle)}`,
-    ]
+    [own.name, `catalogue ${own.catalogue}`, count(own.accounts, "account"), `since ${monthName(own.first_cycle)}`]
       .filter(Boolean)
       .join(" · ");
   const actions = own && (
@@ -193,6 +162,8 @@ export function Customer({ customer, query }: { customer: string; query: Query }
             </nav>
             {tab === "contract" ? (
               <Contract customer={customer} version={Number(query.version)} />
+            ) : tab === "profile" ? (
+              <Profile customer={customer} onChange={state.reload} />
             ) : tab === "payments" ? (
               <>
                 <Payments customer={customer} />

@@ -41,7 +41,17 @@ pub async fn compute(context: &Arc<Context>, request: SummaryPartRequest) -> Res
     while let Some((added, own)) = others.next().await {
         totals.add(&own, added.err().map(|error| error.words().1));
     }
-    Ok(CycleSummary { slots: scan.slot_count(), ..totals.finish() })
+    Ok(CycleSummary { slots: scan.slot_count(), ..with_names(totals.finish(), &scan) })
+}
+
+/// Only the listed customers' profiles are read.
+fn with_names(mut summary: CycleSummary, scan: &SlotScan) -> CycleSummary {
+    let top = summary.currencies.iter_mut().flat_map(|totals| totals.largest.iter_mut().chain(&mut totals.changes));
+    for row in top.chain(&mut summary.unpriced).chain(&mut summary.failed) {
+        let profile = row.customer.parse().ok().and_then(|root| scan.view().listed_profile(&root).ok());
+        row.name = profile.unwrap_or_default().name;
+    }
+    summary
 }
 
 /// The totals of the customers that can be read in bulk, and the empty totals of all others.

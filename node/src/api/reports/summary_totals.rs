@@ -140,7 +140,7 @@ impl CustomerTotals {
             previous,
             bill: own.bill.map(|(_, number)| bill_number(&own.payer, number)).unwrap_or_default(),
             unpriced_records: own.unpriced_records,
-            problem: String::new(),
+            ..OverviewRow::default()
         }
     }
 }

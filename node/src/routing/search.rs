@@ -18,6 +18,19 @@ impl SearchQuery {
     }
 }
 
+/// Transliterates to lower-case ASCII. Unlike removing combining marks, that also covers `ß`, `ø` and `ł`.
 fn search_form(text: &str) -> String {
-    text.to_lowercase()
+    let lower = text.to_lowercase();
+    if lower.is_ascii() {
+        return lower;
+    }
+    let mut form = String::with_capacity(lower.len());
+    for letter in lower.chars() {
+        match deunicode::deunicode_char(letter) {
+            Some(ascii) => form.push_str(ascii),
+            None => form.push(letter),
+        }
+    }
+    form.make_ascii_lowercase();
+    form
 }

@@ -29,7 +29,7 @@ pub fn check_contract(
             None => contract.bill_to.push(BillToDocument { payer, ..recipient }),
         }
     }
-    contract.check(catalogue, hierarchy)
+    contract.check_for(profile.residence(), catalogue, hierarchy)
 }
 
 /// The profile to validate with. It is empty for a new customer, and if the catalogue issues no e-invoices.

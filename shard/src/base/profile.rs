@@ -7,6 +7,7 @@ use prost::Message;
 use super::e_invoice::is_country;
 use super::party::{BillToDocument, LINES_MAX, TEXT_BYTES_MAX};
 use super::refusal::{Reason, Refusal};
+use super::residence::Residence;
 
 /// Every customer's profile stays in memory.
 const PROFILE_BYTES_MAX: usize = 8 << 10;
@@ -81,6 +82,10 @@ impl CustomerProfile {
             metadata,
         };
         profile.check().map(|()| profile).map_err(|detail| Refusal::new(Reason::InvalidValue, detail))
+    }
+
+    pub fn residence(&self) -> Residence {
+        Residence::new(Some(&self.country), !self.tax_id.is_empty())
     }
 
     /// Only the fields that invoices show.

@@ -18,6 +18,7 @@ use crate::base::id::ClauseId;
 use crate::base::money::{BadNumber, Money, RATE_SCALE, Rate, SCALE, parse_scaled};
 use crate::base::party::BillToDocument;
 use crate::base::problem::{DocumentPath, Problem, Problems};
+use crate::base::residence::Residence;
 use crate::base::spelling::SpellChecker;
 use crate::base::time::{CycleId, CycleOrDay};
 use crate::base::wide::power_of_ten;
@@ -59,10 +60,21 @@ impl ContractDocument {
     /// Everything that is wrong or doubtful in this document: by itself, and where they are at hand, beside the
     /// catalogue and the hierarchy that it is for.
     pub fn check(&self, catalogue: Option<&Catalogue>, hierarchy: Option<&Hierarchy>) -> Vec<Problem> {
+        self.check_for(Residence::default(), catalogue, hierarchy)
+    }
+
+    /// The same with the tax rates that apply to a customer's country and tax id.
+    pub fn check_for(
+        &self,
+        residence: Residence,
+        catalogue: Option<&Catalogue>,
+        hierarchy: Option<&Hierarchy>,
+    ) -> Vec<Problem> {
         let work = Work::checking(CHECK_STEPS_MAX);
         let (mut contract, mut problems) = compile(self, catalogue, hierarchy, &work);
         problems.extend(contract.iter().flat_map(|own| super::ineffective::check(self, own, catalogue)));
-        let merged = contract.as_ref().and(catalogue).and_then(|catalogue| self.with_shared_terms(catalogue));
+        let merged =
+            contract.as_ref().and(catalogue).and_then(|catalogue| self.with_shared_terms(catalogue, residence));
         if let Some(merged) = &merged {
             let (whole, found) = compile(merged, catalogue, hierarchy, &work);
             problems.extend(found.into_iter().filter(Problem::is_error).map(|own| Problem { path: Vec::new(), ..own }));
@@ -76,8 +88,8 @@ impl ContractDocument {
     }
 
     /// The contract with the shared terms of its first cycle under a catalogue version, if there are any.
-    fn with_shared_terms(&self, catalogue: &Catalogue) -> Option<ContractDocument> {
-        let (first, shared, basis) = (self.effective, &catalogue.shared, &TermsBasis::default());
+    fn with_shared_terms(&self, catalogue: &Catalogue, residence: Residence) -> Option<ContractDocument> {
+        let (first, shared, basis) = (self.effective, &catalogue.shared, &TermsBasis { residence, overrides: None });
         let cycle = first.max(catalogue.effective);
         let source = TermsSource { customer: &self.root, first, cycle, own: Some(self), shared, basis };
         source.merge().ok()?.map(|(document, _)| document)

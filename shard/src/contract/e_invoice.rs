@@ -89,7 +89,7 @@ impl<'c> Checker<'c> {
                 None if self.issuer.is_some() => self.problems.error(
                     path,
                     format!("for e-invoices, `bill_to` must hold the name, address and country of payer '{payer}'"),
-                    format!("add an entry with `name`, `address` and `country`, {OPT_OUT}"),
+                    format!("set `name`, `address` and `country` there or in the customer's profile, {OPT_OUT}"),
                 ),
                 _ => {}
             }
@@ -122,7 +122,8 @@ impl<'c> Checker<'c> {
         let of_seller =
             self.issuer.map(|issuer| seller_gaps(issuer, has(TaxTreatment::OutOfScope))).unwrap_or_default();
         for gap in buyer_gaps(entry, has(TaxTreatment::ReverseCharge)).into_iter().chain(of_seller) {
-            let help = format!("set `{}` in `{}`, {OPT_OUT}", gap.field, gap.party);
+            let or_profile = if gap.party == "bill_to" { " or in the customer's profile" } else { "" };
+            let help = format!("set `{}` in `{}`{or_profile}, {OPT_OUT}", gap.field, gap.party);
             self.problems.error(path, format!("for e-invoices, {gap}"), help);
         }
         self.check_zero_rate_names(&clauses);
@@ -154,7 +155,8 @@ impl<'c> Checker<'c> {
         });
 
         let Some((clause, tax, written)) = clauses.next() else {
-            let help = "add a clause with `mechanism: tax`, with a rate of 0 and a `treatment` if no tax is due";
+            let help = "apply `TaxRates` to the catalogue or add a clause with `mechanism: tax`, with a rate of 0 and \
+                        a `treatment` if no tax is due";
             return Err(("every charge needs a tax rate (BT-151), but no tax clause applies", help));
         };
         if clauses.next().is_some() {

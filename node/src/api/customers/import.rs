@@ -104,7 +104,7 @@ async fn create(
         let checked = async {
             let ((name, first, day), fields) = (customer_of(caller, row, request, latest)?, sign_up_fields(row)?);
             let terms =
-                table.position_of(terms_of(row, request)?, CustomerProfile::default().changed(&fields)?).await?;
+                table.position_of(terms_of(row, request)?, first, CustomerProfile::default().changed(&fields)?).await?;
             Ok(((terms, first), NewCustomer { at, name, day, fields }))
         };
         match checked.await {

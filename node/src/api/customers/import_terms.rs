@@ -15,8 +15,10 @@ use reckoner_shard::base::profile::CustomerProfile;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
+use reckoner_shard::contract::shared::document::SharedContractDocument;
 use reckoner_shard::machine::command::Enrolment;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::shared_terms::contract_at;
 
 use super::{newer_fields, texts};
 use crate::apply::{job, recipient};
@@ -54,13 +56,16 @@ impl BuyerClass {
     }
 }
 
+/// Terms, the start of their shared contract's version, and the class of the buyer if it gets e-invoices.
+type TermsKey<'r> = (Terms<'r>, Option<CycleId>, Option<BuyerClass>);
+
 /// The terms of one call.
 pub struct TermsTable<'r> {
     context: &'r Arc<Context>,
     contracts: BTreeMap<String, ContractDocument>,
     /// By the catalogue and the plan that a row names.
     catalogues: BTreeMap<(&'r str, &'r str), Result<Arc<Catalogue>, Refusal>>,
-    positions: BTreeMap<(Terms<'r>, Option<BuyerClass>), Result<usize, Refusal>>,
+    positions: BTreeMap<TermsKey<'r>, Result<usize, Refusal>>,
     /// These have no customers yet.
     pub enrolments: Vec<Enrolment>,
 }
@@ -80,7 +85,12 @@ impl<'r> TermsTable<'r> {
     }
 
     /// The position of a row's terms in `enrolments`. A refusal concerns only this row.
-    pub async fn position_of(&mut self, terms: Terms<'r>, profile: CustomerProfile) -> Result<usize, ApiError> {
+    pub async fn position_of(
+        &mut self,
+        terms: Terms<'r>,
+        first: CycleId,
+        profile: CustomerProfile,
+    ) -> Result<usize, ApiError> {
         let too_many = || {
             let detail = format!(
                 "the request uses more than {TERMS_MAX} combinations of catalogue, contract, plan and seats; split it \
@@ -94,14 +104,15 @@ impl<'r> TermsTable<'r> {
         }
         let catalogue = self.catalogues.get(&names).ok_or_else(too_many)?.clone()?;
 
-        let key = (terms, catalogue.e_invoice_issuer.is_some().then(|| BuyerClass::of(&profile)));
+        let version = contract_at(&catalogue.shared, terms.contract, first).map(|version| version.effective);
+        let key = (terms, version, catalogue.e_invoice_issuer.is_some().then(|| BuyerClass::of(&profile)));
         if let Some(known) = self.positions.get(&key) {
             return Ok(known.clone()?);
         }
         if self.positions.len() >= TERMS_MAX {
             return Err(too_many().into());
         }
-        let (contract, cycles) = (self.contract_of(terms)?, terms.cycles);
+        let (contract, cycles) = (self.contract_of(terms, &catalogue, first)?, terms.cycles);
         let check = move || Ok(enrolment_of(&catalogue, contract, &profile, cycles));
         let position = texts::on_worker(self.context, check).await?.map(|enrolment| {
             self.enrolments.push(enrolment);
@@ -111,8 +122,14 @@ impl<'r> TermsTable<'r> {
     }
 
     /// The named contract, with a subscription to the plan added.
-    fn contract_of(&self, terms: Terms<'_>) -> Result<Option<ContractDocument>, Refusal> {
-        let named = (!terms.contract.is_empty()).then(|| self.contract_named(terms.contract)).transpose()?;
+    fn contract_of(
+        &self,
+        terms: Terms<'_>,
+        catalogue: &Catalogue,
+        first: CycleId,
+    ) -> Result<Option<ContractDocument>, Refusal> {
+        let named =
+            (!terms.contract.is_empty()).then(|| self.contract_named(terms.contract, catalogue, first)).transpose()?;
         if terms.plan.is_empty() {
             let no_plan =
                 || Refusal::new(Reason::InvalidValue, "`seats` needs a `plan`; name the plan, or omit `seats`");
@@ -140,16 +157,30 @@ impl<'r> TermsTable<'r> {
         Ok(Some(contract))
     }
 
-    fn contract_named(&self, name: &str) -> Result<ContractDocument, Refusal> {
-        self.contracts.get(name).cloned().ok_or_else(|| {
-            let known: Vec<&str> = self.contracts.keys().map(String::as_str).collect();
-            let detail = format!(
+    /// A contract of the request, or else a shared contract of the catalogue.
+    fn contract_named(&self, name: &str, catalogue: &Catalogue, first: CycleId) -> Result<ContractDocument, Refusal> {
+        if let Some(contract) = self.contracts.get(name) {
+            return Ok(contract.clone());
+        }
+        if let Some(version) = contract_at(&catalogue.shared, name, first) {
+            let shared = SharedContractDocument::read(version, ANY_CUSTOMER);
+            return Ok(shared.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?.template());
+        }
+
+        let known: Vec<&str> = self.contracts.keys().map(String::as_str).collect();
+        let detail = match catalogue.shared.iter().find(|version| version.name.as_deref() == Some(name)) {
+            Some(oldest) => format!("{oldest} starts in {}; set `since` to that month or later", oldest.effective),
+            None if known.is_empty() => format!(
+                "catalogue '{}' has no shared contract '{name:.128}'; check the name, or apply the contract first",
+                catalogue.name
+            ),
+            None => format!(
                 "the row refers to contract '{name:.128}', which the import request does not include; the request \
                  includes the contracts [{:.200}]",
                 known.join(", ")
-            );
-            Refusal::new(Reason::NotFound, detail)
-        })
+            ),
+        };
+        Err(Refusal::new(Reason::NotFound, detail))
     }
 }
 

@@ -43,8 +43,18 @@ impl State {
         Ok(if self.put_profile(slot, number, profile) { Done::Changed } else { Done::Unchanged })
     }
 
-    /// Sets the profile for a customer's next bills, and returns whether it changed. All writes go through here.
+    /// Sets the profile for a customer's next bills, with the tax rates that follow from it.
     pub(super) fn put_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
+        let residence = profile.residence();
+        let is_changed = self.store_profile(slot, number, profile);
+        if let Some(live) = self.slots[usize::from(slot.0)].as_mut().filter(|_| is_changed) {
+            live.set_residence(number, residence);
+        }
+        is_changed
+    }
+
+    /// Returns whether the profile changed.
+    fn store_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
         let mut history = live.data.customer_profiles.get(number);
         if history.current == profile {
@@ -58,7 +68,7 @@ impl State {
 
     /// Keeps only the invoice fields of the versions that bills use. Returns whether the profile changed.
     pub(in crate::machine) fn erase_profile(&mut self, slot: Slot, number: u32) -> bool {
-        self.put_profile(slot, number, CustomerProfile::default())
+        self.store_profile(slot, number, CustomerProfile::default())
     }
 
     /// Removes the profile of a customer without bills.

@@ -92,6 +92,20 @@ class Arguments(unittest.TestCase):
         for row in VECTORS["records"]:
             self.assertEqual(sent("m", "a", row["quantity"], **row["options"])["data"], row["data"])
 
+    def test_a_numbered_method_is_an_alias_of_a_named_one(self):
+        api = client(None).api
+        self.assertEqual(api.bills_show_2, api.bills_show_cycle)
+        self.assertEqual([name for name in dir(api) if name[-1].isdigit() and getattr(api, name).__name__ == name], [])
+
+    def test_a_signup_drops_no_argument(self):
+        self.assertEqual(requested(lambda own: own.signup("a", catalogue="c"))[0], "/v1/customers/a")
+        target, body = requested(lambda own: own.signup("a", address="1 Way\nTown", plan="p", seats=2))
+        self.assertEqual(target, "/v1/signups")
+        self.assertEqual(json.loads(body), {"customer": "a", "address": ["1 Way", "Town"], "plan": "p", "seats": "2"})
+        for name in ("accounts", "emial"):
+            with self.assertRaisesRegex(TypeError, name):
+                client(None).signup("a", plan="p", **{name: "x"})
+
     def test_attributes_are_keywords_or_a_mapping_or_both(self):
         attributes = {"model": "large", "tier": "gold"}
         with self.assertNoLogs("reckoner"):

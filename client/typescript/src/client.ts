@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { Api } from "./api.js";
+import { Api, type Hierarchy } from "./api.js";
 import { Customer } from "./customer.js";
 import { Unavailable } from "./errors.js";
 import { Log, type Logger } from "./log.js";
@@ -41,12 +41,21 @@ export interface SignupOptions {
   [field: string]: unknown;
 }
 
+/** A new customer's profile and plan. */
+export interface NewCustomer extends Omit<Parameters<Api["profilesCreate"]>[0], "customer"> {
+  metadata?: Record<string, string>;
+}
+
+/** The fields of a Hierarchy document that a sign-up with a profile does not have. */
+const HIERARCHY_FIELDS = ["kind", "customer", "currency", "payers", "groups", "accounts", "partial", "cycles"];
+
 /** A connection to a cluster. */
 export class Reckoner {
   /** Every call of /v1 that has one JSON response. */
   readonly api: Api;
 
   readonly #producer: string;
+  readonly #logger: Logger;
   readonly #patienceMs: number;
   readonly #settings: QueueSettings;
   #queue: Queue | undefined;
@@ -64,10 +73,11 @@ export class Reckoner {
     if (!bearer) throw new TypeError('no API token was provided; set RECKONER_TOKEN, or run: eval "$(reckoner env)"');
 
     this.#producer = producer ?? "typescript";
+    this.#logger = logger ?? console;
     this.#patienceMs = patienceMs ?? 30_000;
     this.#settings = {
       transport: new Transport(urls, bearer.trim(), env.RECKONER_CA),
-      log: new Log(logger ?? console),
+      log: new Log(this.#logger),
       recordsMax: buffer,
       spool: spool ? new Spool(spool) : undefined,
       onRefused,
@@ -115,11 +125,42 @@ export class Reckoner {
 
   /** Returns a handle for a customer, without calling the cluster. */
   customer(customer: string): Customer {
-    return new Customer(this.api, customer);
+    return new Customer(this.api, customer, this.#logger);
   }
 
-  /** Creates or updates a customer. Omitted fields keep their values. */
-  async signup(customer: string, options: SignupOptions): Promise<Customer> {
+  /** Finds up to `limit` customers by id, name, e-mail address or tax id, ignoring case and accents. */
+  async searchCustomers(query = "", { limit = 100 }: { limit?: number } = {}): Promise<Hierarchy[]> {
+    const found: Hierarchy[] = [];
+    let token: string | undefined;
+    while (token !== "" && found.length < limit) {
+      const page = await this.api.profilesSearch({ query, page_size: limit - found.length, page_token: token });
+      found.push(...page.customers);
+      token = page.next_page_token;
+    }
+    return found;
+  }
+
+  /** Creates a customer with its profile and plan. Repeating the call changes nothing. */
+  signup(customer: string, options?: NewCustomer): Promise<Customer>;
+  /** Creates or updates a customer's hierarchy. Omitted fields keep their values. */
+  signup(customer: string, options: SignupOptions): Promise<Customer>;
+  async signup(customer: string, options: NewCustomer | SignupOptions = {}): Promise<Customer> {
+    const names = entriesOf(options).map(([name]) => name);
+    const ofHierarchy = names.find((name) => HIERARCHY_FIELDS.includes(name));
+    const other = names.find((name) => name !== "catalogue" && !HIERARCHY_FIELDS.includes(name));
+    if (names.length && !other) return this.#putHierarchy(customer, options as SignupOptions);
+    if (ofHierarchy) {
+      throw new TypeError(
+        `signup() does not take "${ofHierarchy}" with "${other}"; call addAccount() afterwards, or sign up with only ` +
+          "the fields of a Hierarchy and then call updateProfile() and subscribe()",
+      );
+    }
+    const { warnings } = await this.api.profilesCreate({ ...options, customer });
+    warnings.forEach((warning) => this.#logger.warn(warning));
+    return this.customer(customer);
+  }
+
+  async #putHierarchy(customer: string, options: SignupOptions): Promise<Customer> {
     const accounts = options.accounts?.map((own) => (typeof own === "string" ? { id: own } : own));
     const { verdict, job } = await this.api.documentsPutCustomer(customer, { ...options, accounts });
     if (verdict === "running" && (await this.api.documentsJob(job)).state !== "done") {
@@ -137,12 +178,19 @@ export class Reckoner {
     return this.#queue;
   }
 
-  async #call<Reply>({ verb, path, query = {}, body, mediaType = "application/json" }: ApiRequest): Promise<Reply> {
+  async #call<Reply>({
+    verb,
+    path,
+    query = {},
+    body,
+    mediaType = "application/json",
+    accept,
+  }: ApiRequest): Promise<Reply> {
     const parameters = new URLSearchParams();
     for (const [name, values] of entriesOf(query)) {
       for (const value of [values].flat()) parameters.append(name, spell(value));
     }
-    const headers: Record<string, string> = {};
+    const headers: Record<string, string> = accept ? { accept } : {};
     let text: string | undefined;
     if (typeof body === "string") {
       text = body;

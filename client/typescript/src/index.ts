@@ -1,8 +1,8 @@
 // Send usage to Reckoner, and read estimates and bills.
 
 export type * from "./api.js";
-export { Reckoner, type Settings, type SignupOptions } from "./client.js";
-export { Customer, Estimate } from "./customer.js";
+export { Reckoner, type NewCustomer, type Settings, type SignupOptions } from "./client.js";
+export { Customer, Estimate, type ProfileChanges, type SubscriptionOptions } from "./customer.js";
 export { BufferFull, InvalidWebhook, ReckonerError, Unavailable } from "./errors.js";
 export type { Logger } from "./log.js";
 export type { OnRefused, RecordOptions, Refusal, UsageEvent } from "./record.js";

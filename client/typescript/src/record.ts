@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { entriesOf, exact, instant, spell, toJson, type Instant, type Quantity } from "./values.js";
+import { entriesOf, exact, instant, quantityOf, spell, toJson, type Instant, type Quantity } from "./values.js";
 
 /** A larger event could hold up its whole batch. */
 const EVENT_BYTES_MAX = 64 << 10;
@@ -71,7 +71,7 @@ export function entryOf(
   if (unknown) throw new TypeError(`record has no option "${unknown}"; put the meter's attributes in \`attributes\``);
 
   const fields = {
-    quantity: ifPresent(quantity, exact),
+    quantity: ifPresent(quantity, quantityOf),
     operation: ifPresent(operation, spell),
     region: ifPresent(region, spell),
     end: ifPresent(end, instant),

@@ -36,6 +36,8 @@ export interface HttpRequest {
 export interface HttpReply {
   status: number;
   json: { reason?: string; detail?: string; invalid?: unknown[]; [name: string]: unknown };
+  /** The body, if it has the media type that the header `accept` asked for. */
+  file?: Uint8Array;
   retryAfter?: string;
 }
 
@@ -94,13 +96,13 @@ export class Transport {
     return reply;
   }
 
-  /** Retries for up to `patienceMs`, and returns the response's JSON. */
+  /** Retries for up to `patienceMs`, and returns the response's JSON or file. */
   async call(request: HttpRequest, patienceMs: number): Promise<unknown> {
     const deadline = performance.now() + patienceMs;
     for (let tries = 0; ; tries++) {
-      const { status, json, retryAfter } = await this.once(request);
+      const { status, json, file, retryAfter } = await this.once(request);
       // A 422 without a reason has a result for each row.
-      if (status < 300 || (status === 422 && !("reason" in json))) return json;
+      if (status < 300 || (status === 422 && !("reason" in json))) return file ?? json;
       const pause = pauseMs(tries, retryAfter);
       if (!isRetried(status) || performance.now() + pause > deadline) {
         const Failure = isRetried(status) ? Unavailable : ReckonerError;
@@ -122,6 +124,9 @@ export class Transport {
     const body = response.headers["content-encoding"] === "gzip" ? await promisify(gunzip)(packed) : packed;
 
     const status = response.statusCode ?? 502;
+    const { accept } = request.headers;
+    if (status === 200 && accept && response.headers["content-type"] === accept)
+      return { status, json: {}, file: body };
     const json = response.headers["content-type"]?.includes("json") ? fromJson(body.toString()) : null;
     if (typeof json !== "object" || json === null || Array.isArray(json)) {
       const detail = `${url.host} returned HTTP ${status} without a JSON object; check that the URL is a Reckoner node`;

@@ -23,9 +23,14 @@ export interface ApiRequest {
   query?: object;
   body?: Documents;
   mediaType?: string;
+  /** The media type of a file to return in place of JSON. */
+  accept?: string;
 }
 
 export type Call = <Reply>(request: ApiRequest) => Promise<Reply>;
+
+/** A longer number is no quantity, but can be an id such as "12345e67". */
+const QUANTITY_CHARS_MAX = 40;
 
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,2}))?$/i;
 const INSTANT = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
@@ -55,6 +60,13 @@ export function exact(quantity: Quantity): Decimal {
   }
   const { units, scale } = parseDecimal(String(quantity));
   return scale ? formatDecimal(units, scale).replace(/\.?0+$/, "") : String(units);
+}
+
+/** The digits of a number, or a text for a `unique` meter. The node rejects a text for any other meter. */
+export function quantityOf(value: Quantity): string {
+  if (typeof value !== "string" || !value) return exact(value);
+  const digits = DECIMAL.test(value) ? exact(value) : value;
+  return digits.length <= QUANTITY_CHARS_MAX ? digits : value;
 }
 
 /** The exact sum, with as many decimal places as the longest term. */

@@ -42,6 +42,34 @@ export async function bill() {
   };
 }
 
+/** Takes a customer from sign-up to erasure, under the prices of examples/saas. */
+export async function manage() {
+  const reckoner = new Reckoner();
+  const details = { catalogue: "saas", name: "Müller AG", address: ["Weg 1"], metadata: { crm: "7", tier: "a" } };
+  const customer = await reckoner.signup("c-17", details);
+  const { address, metadata } = await customer.updateProfile({ address: [], metadata: { crm: null } });
+  const found = (await reckoner.searchCustomers("muller")).map((own) => own.customer);
+  await customer.subscribe("starter");
+  await customer.changeSubscription({ plan: "team", seats: 3 });
+  await Promise.all([
+    customer.grantCredit(20, { id: "outage" }),
+    customer.grantCoupon({ id: "launch", percent: 25, months: 3 }),
+    customer.addAccount("c-17-eu"),
+  ]);
+  const [issued] = await customer.issueInvoices();
+  const payable = (await customer.invoice(issued.number)).detail?.payable;
+  const replies = [
+    await customer.cancelSubscription(),
+    await customer.topUp("99.50", { id: "order" }),
+    await customer.setAutoTopUp(50, { below: 1 }),
+    await customer.stopAutoTopUp(),
+    await (await reckoner.signup("typo", details)).delete(),
+  ];
+  const idle = await reckoner.signup("idle", details);
+  const verdicts = [...replies.map((own) => own.verdict), (await idle.end()).state, (await idle.erase()).verdict];
+  return { address, metadata, found, payable, verdicts, erasedName: (await idle.profile()).name };
+}
+
 /** The reason why a call with this token fails, or "ok". */
 export function tryToken(token: string): Promise<string> {
   return new Reckoner({ token, patienceMs: 0 }).api.accessWhoAmI().then(

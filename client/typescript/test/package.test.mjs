@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
@@ -70,6 +70,24 @@ test("the packed package bills a customer on a real node", { timeout: TIMEOUT_MS
       unknown: "UNKNOWN_CUSTOMER",
     });
     assert.equal(broken.requests.length, 1);
+  });
+
+  await t.test("the README's example and the named methods", async () => {
+    process.env.RECKONER_URL = address;
+    await run(folder, BINARY, "apply", "-f", join(PACKAGE, "../../examples/saas"), "--endpoint", address);
+    const [, example] = /```ts\n(.*?)```/s.exec(readFileSync(join(PACKAGE, "README.md"), "utf8"));
+    writeFileSync(join(folder, "example.js"), example.replaceAll("hooli", "piper"));
+    assert.equal(await run(folder, process.execPath, "example.js"), "37.00\npiper-0001 37.00");
+    assert.match(readFileSync(join(folder, "invoice.pdf"), "latin1"), /^%PDF-.*%%EOF\s*$/s);
+
+    assert.deepEqual(await application.manage(), {
+      address: [],
+      metadata: { tier: "a" },
+      found: ["c-17"],
+      payable: "75.00", // (3 × 40 - 20) × 0.75
+      verdicts: ["changed", "changed", "changed", "changed", "deleted", "ended", "erased"],
+      erasedName: "",
+    });
   });
 
   await t.test("a node is trusted only by the token's fingerprint or by RECKONER_CA", async () => {

@@ -6,19 +6,20 @@ import json
 import os
 import threading
 import uuid
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timezone
 from decimal import Decimal
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
-from ._api import AllowanceRow, Api, BillDetail, BillSummary, UsageWindow
+from ._api import Api, Hierarchy
 from .buffer import Buffer, log, warn_rarely
+from .customer import Customer, Day, Number, day_of, decimal_of, lines_of, profile_of
+from .customer import Estimate as Estimate
 from .errors import Refusal, Unavailable
 from .transport import Transport
-from .values import encode, exact, instant, spell
+from .values import encode, instant, quantity_of, spell
 
 # Seconds that the buffer gets when its process ends.
 EXIT_PATIENCE = 10
@@ -71,7 +72,7 @@ class Reckoner:
         self,
         meter: str,
         account: str,
-        quantity: int | Decimal | str | None = None,
+        quantity: int | Decimal | str | uuid.UUID | None = None,
         *,
         id: str | int | None = None,
         time: datetime | None = None,
@@ -90,7 +91,7 @@ class Reckoner:
             "type": spell(meter),
             "subject": spell(account),
             "time": instant(time or datetime.now(timezone.utc)),
-            "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else exact(quantity)}),
+            "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else quantity_of(quantity)}),
         }
         line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()
         if len(line) > EVENT_BYTES_MAX:
@@ -118,8 +119,68 @@ class Reckoner:
         """Return a handle for a customer, without calling the cluster."""
         return Customer(self.api, customer)
 
-    def signup(self, customer: str, *, catalogue: str, accounts: list[str] | None = None, **fields) -> "Customer":
-        """Create or update a customer. `fields` are those of a Hierarchy document; omitted fields keep their values."""
+    def search_customers(self, query: str = "", *, limit: int = 100) -> list[Hierarchy]:
+        """Find up to `limit` customers by id, name, e-mail address or tax id, ignoring case and accents."""
+        found: list[Hierarchy] = []
+        token = None
+        while token != "" and len(found) < limit:
+            page = self.api.profiles_search(query=query, page_size=limit - len(found), page_token=token)
+            found, token = found + page.customers, page.next_page_token
+        return found
+
+    def signup(
+        self,
+        customer: str,
+        *,
+        name: str | None = None,
+        email: str | None = None,
+        address: str | Sequence[str] | None = None,
+        country: str | None = None,
+        tax_id: str | None = None,
+        language: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        plan: str | None = None,
+        seats: Number | None = None,
+        contract: str | None = None,
+        since: Day | None = None,
+        close: Literal["automatic", "manual"] | None = None,
+        grace: str | None = None,
+        catalogue: str | None = None,
+        accounts: list[str] | None = None,
+        **fields: Any,
+    ) -> Customer:
+        """Create a customer with its profile and plan. Repeating the call changes nothing.
+
+        With only `catalogue`, `accounts` and other `fields` of a Hierarchy document, the call creates or updates that
+        hierarchy instead. Omitted fields then keep their values.
+        """
+        details: dict[str, Any] = {
+            "name": name,
+            "email": email,
+            "address": lines_of(address),
+            "country": country,
+            "tax_id": tax_id,
+            "language": language,
+            "metadata": None if metadata is None else dict(metadata),
+            "plan": plan,
+            "seats": decimal_of(seats),
+            "contract": contract,
+            "since": day_of(since),
+            "close": close,
+            "grace": grace,
+        }
+        others = [*fields, *["accounts"] * (accounts is not None)]
+        if all(own is None for own in details.values()) and (catalogue is not None or others):
+            return self._put_hierarchy(customer, catalogue, accounts, fields)
+        if others:
+            raise TypeError(
+                f"signup() does not take {others[0]!r} with a profile or plan; call add_account() afterwards, or sign up "
+                "with only the fields of a Hierarchy and then call update_profile() and subscribe()"
+            )
+        profile_of(self.api.profiles_create(customer=spell(customer), catalogue=catalogue, **details))
+        return self.customer(customer)
+
+    def _put_hierarchy(self, customer, catalogue, accounts, fields) -> Customer:
         if accounts is not None:
             accounts = [accounts] if isinstance(accounts, (str, dict)) else accounts
             fields["accounts"] = [{"id": own} if isinstance(own, str) else own for own in accounts]
@@ -170,65 +231,6 @@ def _event_data(meter: str, data: dict) -> dict:
         elif data.setdefault(name, value) != value:
             warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because the keyword {name}= has another value")
     return {name: spell(own) if isinstance(own, bool) and name not in FIELDS else own for name, own in data.items()}
-
-
-@dataclass(frozen=True)
-class Estimate:
-    """The bills that will be issued if no more usage arrives, one per payer and currency."""
-
-    bills: list[BillDetail]
-
-    @property
-    def payable(self) -> Decimal:
-        """The total payable amount of the bills."""
-        if len({bill.currency for bill in self.bills}) > 1:
-            raise ValueError("the bills are in several currencies; read the amount of each item in `bills` instead")
-        return sum((bill.payable for bill in self.bills), Decimal(0))
-
-
-@dataclass(frozen=True)
-class Customer:
-    """Queries about one customer. They include all usage that has been flushed."""
-
-    _api: Api
-    id: str
-
-    def estimate(self, cycle: str | None = None, payer: str | None = None) -> Estimate:
-        """Estimate the bills of a cycle such as "2026-09". The default is the oldest open cycle."""
-        return Estimate([bill.detail for bill in self._api.bills_estimate(self.id, cycle=cycle, payer=payer).bills])
-
-    def allowance(self, sku: str | None = None) -> list[AllowanceRow]:
-        """Return this month's remaining free units of a SKU, and the remaining credits and prepayments."""
-        return self._api.bills_allowance(self.id, sku=sku).allowances
-
-    def usage(self, meter: str, **query) -> list[UsageWindow]:
-        """Return the usage of a meter. `query` accepts from_, to, window, zone, group_by, and filters such as region."""
-        return self._api.bills_query_usage(self.id, meter=meter, **query).rows
-
-    def bills(self) -> list[BillSummary]:
-        """Return all issued bills, newest cycle first."""
-        bills, token = [], None
-        while token != "":
-            page = self._api.bills_list(self.id, page_token=token)
-            bills, token = bills + page.bills, page.next_page_token
-        return bills
-
-    def invoice_pdf(self, number: str, *, factur_x: bool = False) -> bytes:
-        """Return an invoice or credit note as a PDF. It includes Factur-X data if the payer gets e-invoices.
-
-        With `factur_x=True`, the call fails instead of returning a PDF without that data.
-        """
-        return self._print(number, "factur-x" if factur_x else "pdf", "application/pdf")
-
-    def invoice_xml(self, number: str, syntax: Literal["ubl", "cii"] = "ubl") -> bytes:
-        """Return an invoice or credit note as an EN 16931 e-invoice."""
-        if syntax not in ("ubl", "cii"):
-            raise ValueError(f'syntax must be "ubl" or "cii", not {syntax!r}')
-        return self._print(number, syntax, "application/xml")
-
-    def _print(self, number: str, format: str, media_type: str) -> bytes:
-        template, path = "/v1/customers/{customer}/bills/{number}/print", {"customer": self.id, "number": number}
-        return self._api._call("GET", template, path, {"format": format}, accept=media_type)
 
 
 class _InThreads:

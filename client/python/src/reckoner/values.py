@@ -6,8 +6,12 @@ import functools
 import re
 import types
 import typing
+import uuid
 from datetime import date, datetime, timezone
 from decimal import Decimal, InvalidOperation
+
+# A longer number is no quantity, but can be an id such as "12345e67".
+QUANTITY_CHARS_MAX = 40
 
 
 def exact(number: int | Decimal | str) -> str:
@@ -24,6 +28,19 @@ def exact(number: int | Decimal | str) -> str:
         raise ValueError(f"{number!r} is not a valid decimal number; write it like 12.5")
     digits = format(value, "f")
     return digits.rstrip("0").rstrip(".") if "." in digits else digits
+
+
+def quantity_of(value: int | Decimal | str | uuid.UUID) -> str:
+    """The digits of a number, or a text for a `unique` meter. The node rejects a text for any other meter."""
+    if isinstance(value, uuid.UUID):
+        return str(value)
+    if not isinstance(value, str) or not value:
+        return exact(value)
+    try:
+        digits = exact(value)
+    except ValueError:
+        return value
+    return digits if len(digits) <= QUANTITY_CHARS_MAX else value
 
 
 def instant(at: datetime) -> str:

@@ -1,0 +1,310 @@
+"""The calls about one customer."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime
+from decimal import Decimal
+from typing import Any, Literal, cast
+
+from ._api import (
+    AddAccountReply,
+    AllowanceRow,
+    Api,
+    Bill,
+    BillDetail,
+    BillSummary,
+    CustomerProfile,
+    EndCustomerReply,
+    GrantReply,
+    ProfileReply,
+    RemovalReply,
+    SubscriptionPhase,
+    SubscriptionReply,
+    UsageWindow,
+)
+from .buffer import log
+from .errors import Unavailable
+from .values import exact
+
+# A float is rejected, because it is not exact.
+Number = int | Decimal | str
+Day = date | str
+
+
+def decimal_of(number: Number | None) -> Decimal | None:
+    return None if number is None else Decimal(exact(number))
+
+
+def day_of(day: Day | None) -> str | None:
+    return day.isoformat() if isinstance(day, date) else day
+
+
+def lines_of(address: str | Sequence[str] | None) -> list[str] | None:
+    if address is None:
+        return None
+    return address.splitlines() if isinstance(address, str) else list(address)
+
+
+def profile_of(reply: ProfileReply) -> CustomerProfile:
+    for warning in reply.warnings:
+        log.warning("%s", warning)
+    return cast(CustomerProfile, reply.profile)
+
+
+@dataclass(frozen=True)
+class Estimate:
+    """The bills that will be issued if no more usage arrives, one per payer and currency."""
+
+    bills: list[BillDetail]
+
+    @property
+    def payable(self) -> Decimal:
+        """The total payable amount of the bills."""
+        if len({bill.currency for bill in self.bills}) > 1:
+            raise ValueError("the bills are in several currencies; read the amount of each item in `bills` instead")
+        return sum((bill.payable for bill in self.bills), Decimal(0))
+
+
+@dataclass(frozen=True)
+class Customer:
+    """A handle for a customer. Its queries include all usage that has been flushed."""
+
+    _api: Api
+    id: str
+
+    def profile(self) -> CustomerProfile:
+        """Return the customer's legal and contact details."""
+        return self._api.profiles_show(self.id)
+
+    def update_profile(
+        self,
+        *,
+        name: str | None = None,
+        email: str | None = None,
+        address: str | Sequence[str] | None = None,
+        country: str | None = None,
+        tax_id: str | None = None,
+        language: str | None = None,
+        metadata: Mapping[str, str | None] | None = None,
+    ) -> CustomerProfile:
+        """Change the profile, starting with the next bill. Omitted fields stay, and an empty value removes one."""
+        lines = lines_of(address)
+        reply = self._api.profiles_update(
+            self.id,
+            name=name,
+            email=email,
+            address=[""] if lines == [] else lines,
+            country=country,
+            tax_id=tax_id,
+            language=language,
+            metadata={key: "" if own is None else own for key, own in metadata.items()} if metadata else None,
+        )
+        return profile_of(reply)
+
+    def subscribe(
+        self,
+        plan: str,
+        *,
+        seats: Number | None = None,
+        on: Day | None = None,
+        trial_until: Day | None = None,
+        account: str | None = None,
+        at_once: bool = False,
+        id: str = "main",
+        dry_run: bool = False,
+        expect: Number | None = None,
+        after_payment: bool = False,
+    ) -> SubscriptionReply:
+        """Subscribe to a plan, by default from today. With `at_once`, fees in advance get a bill of their own."""
+        return self._api.bills_change_subscription(
+            self.id,
+            id,
+            action="start",
+            plan=plan,
+            seats=decimal_of(seats),
+            from_=day_of(on),
+            trial_until=day_of(trial_until),
+            account=account,
+            at_once=at_once,
+            dry_run=dry_run,
+            expect=decimal_of(expect),
+            after_payment=after_payment,
+        )
+
+    def change_subscription(
+        self,
+        plan: str | None = None,
+        *,
+        seats: Number | None = None,
+        on: Day | None = None,
+        settle: Literal["time", "difference", "full", "next"] | None = None,
+        id: str = "main",
+        dry_run: bool = False,
+        expect: Number | None = None,
+        after_payment: bool = False,
+    ) -> SubscriptionReply:
+        """Change the plan or the seats. By default, an upgrade is prorated and a downgrade awaits the next period."""
+        return self._api.bills_change_subscription(
+            self.id,
+            id,
+            action="change",
+            plan=plan,
+            seats=decimal_of(seats),
+            from_=day_of(on),
+            settle=settle,
+            dry_run=dry_run,
+            expect=decimal_of(expect),
+            after_payment=after_payment,
+        )
+
+    def cancel_subscription(
+        self,
+        *,
+        on: Day | None = None,
+        settle: Literal["time", "next"] | None = None,
+        id: str = "main",
+        dry_run: bool = False,
+    ) -> SubscriptionReply:
+        """Cancel at the end of the period or, with `settle="time"`, as soon as the plan's notice period is over."""
+        return self._api.bills_change_subscription(
+            self.id, id, action="cancel", from_=day_of(on), settle=settle, dry_run=dry_run
+        )
+
+    def subscriptions(self) -> list[SubscriptionPhase]:
+        """Return the plan, seats and status of each subscription over time."""
+        return self._api.bills_list_subscriptions(self.id).phases
+
+    def grant_credit(
+        self,
+        amount: Number,
+        *,
+        id: str,
+        text: str | None = None,
+        effective: str | None = None,
+        months: int | None = None,
+        stage: Literal["before", "after"] | None = None,
+    ) -> GrantReply:
+        """Grant a credit, once for each `id`. It pays for charges until it is used up, or expires after `months`."""
+        return self._api.amendments_grant_credit(
+            self.id, id=id, amount=decimal_of(amount), text=text, effective=effective, months=months, stage=stage
+        )
+
+    def grant_coupon(
+        self,
+        *,
+        id: str,
+        percent: Number | None = None,
+        amount: Number | None = None,
+        months: int | None = None,
+        forever: bool = False,
+        text: str | None = None,
+        effective: str | None = None,
+    ) -> GrantReply:
+        """Take `percent` or `amount` off this cycle, off several `months` or `forever`, once for each `id`."""
+        return self._api.amendments_grant_coupon(
+            self.id,
+            id=id,
+            percent=decimal_of(percent),
+            amount=decimal_of(amount),
+            months=months,
+            forever=forever,
+            text=text,
+            effective=effective,
+        )
+
+    def top_up(self, amount: Number, *, id: str, prepayment: str | None = None) -> GrantReply:
+        """Add to the customer's prepayment or sell it a first one, once for each `id`."""
+        return self._api.amendments_top_up(self.id, id=id, amount=decimal_of(amount), prepayment=prepayment)
+
+    def set_auto_top_up(
+        self, amount: Number, *, below: Number, limit: int | None = None, prepayment: str | None = None
+    ) -> GrantReply:
+        """Buy `amount` whenever the prepaid balance is `below` a threshold, at most `limit` times (5) in a cycle."""
+        return self._api.amendments_set_auto_top_up(
+            self.id, amount=decimal_of(amount), below=decimal_of(below), limit=limit, prepayment=prepayment
+        )
+
+    def stop_auto_top_up(self, *, prepayment: str | None = None) -> GrantReply:
+        """Stop automatic top-ups. The balance remains."""
+        return self._api.amendments_stop_auto_top_up(self.id, prepayment=prepayment)
+
+    def add_account(
+        self, id: str, *, payer: str | None = None, group: str | None = None, from_: datetime | None = None
+    ) -> AddAccountReply:
+        """Add an account, whose usage is billed to this customer."""
+        return self._api.amendments_add_account(self.id, id=id, payer=payer, group=group, from_=from_)
+
+    def end(self, on: Day | None = None) -> EndCustomerReply:
+        """End the customer and issue its final bills. `on` is the first day without service, and defaults to now."""
+        return self._api.offboarding_end(self.id, on=day_of(on))
+
+    def withdraw_end(self) -> EndCustomerReply:
+        """Withdraw an end that is scheduled for a later day."""
+        return self._api.offboarding_end(self.id, withdraw=True)
+
+    def delete(self) -> RemovalReply:
+        """Delete a customer that has no usage, bills or payments."""
+        return self._api.offboarding_delete(self.id)
+
+    def erase(self) -> RemovalReply:
+        """Erase the personal data of a customer that has ended. The result lists the data that remains."""
+        return self._api.offboarding_erase(self.id)
+
+    def estimate(self, cycle: str | None = None, payer: str | None = None) -> Estimate:
+        """Estimate the bills of a cycle such as "2026-09". The default is the oldest open cycle."""
+        bills = self._api.bills_estimate(self.id, cycle=cycle, payer=payer).bills
+        return Estimate([bill.detail for bill in bills if bill.detail])
+
+    def allowance(self, sku: str | None = None) -> list[AllowanceRow]:
+        """Return this month's remaining free units of a SKU, and the remaining credits and prepayments."""
+        return self._api.bills_allowance(self.id, sku=sku).allowances
+
+    def usage(self, meter: str, **query: Any) -> list[UsageWindow]:
+        """Return the usage of a meter. `query` takes from_, to, window, zone, group_by and filters like region."""
+        return self._api.bills_query_usage(self.id, meter=meter, **query).rows
+
+    def bills(self) -> list[BillSummary]:
+        """Return all issued bills, newest cycle first."""
+        return self.invoices()
+
+    def invoices(self, cycle: str | None = None, payer: str | None = None) -> list[BillSummary]:
+        """Return the issued invoices and credit notes, newest cycle first."""
+        bills: list[BillSummary] = []
+        token = None
+        while token != "":
+            page = self._api.bills_list(self.id, cycle=cycle, payer=payer, page_token=token)
+            bills, token = bills + page.bills, page.next_page_token
+        return bills
+
+    def issue_invoices(self, cycle: str | None = None) -> list[BillSummary]:
+        """Bill a cycle's unbilled charges now, with one invoice per payer. The default is the oldest open cycle."""
+        if cycle is None:
+            cycles = self._api.documents_show_customer(self.id, page_size=1).customers[0].cycles
+            cycle = next((own.cycle for own in cycles if own.state != "issued"), None)
+        if cycle is None:
+            return []
+        reply = self._api.bills_issue(self.id, cycle)
+        if reply.state == "closing":
+            raise Unavailable(202, "OUTCOME_UNKNOWN", "the invoices are still being computed; see invoices()")
+        return reply.bills
+
+    def invoice(self, number: str) -> Bill:
+        """Return an invoice or credit note. Its lines and totals are in `detail`."""
+        return self._api.bills_show(self.id, number).bills[0]
+
+    def invoice_pdf(self, number: str, *, factur_x: bool = False) -> bytes:
+        """Return an invoice or credit note as a PDF. It includes Factur-X data if the payer gets e-invoices.
+
+        With `factur_x=True`, the call fails instead of returning a PDF without that data.
+        """
+        return self._print(number, "factur-x" if factur_x else "pdf", "application/pdf")
+
+    def invoice_xml(self, number: str, syntax: Literal["ubl", "cii"] = "ubl") -> bytes:
+        """Return an invoice or credit note as an EN 16931 e-invoice."""
+        if syntax not in ("ubl", "cii"):
+            raise ValueError(f'syntax must be "ubl" or "cii", not {syntax!r}')
+        return self._print(number, syntax, "application/xml")
+
+    def _print(self, number: str, format: str, media_type: str) -> bytes:
+        template, path = "/v1/customers/{customer}/bills/{number}/print", {"customer": self.id, "number": number}
+        return cast(bytes, self._api._call("GET", template, path, {"format": format}, accept=media_type))

@@ -5,12 +5,13 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "options.proto",
     "common.proto",
     "usage.proto",
     "accounts.proto",
     "subscriptions.proto",
+    "amendments.proto",
     "reports.proto",
     "bills.proto",
     "invoices.proto",

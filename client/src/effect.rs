@@ -101,6 +101,17 @@ pub fn bundle_of(
     })
 }
 
+/// A proposed contract as the cluster would store it, with the grants of the `stored` one.
+pub(crate) fn with_grants(
+    mut proposed: ContractDocument,
+    stored: Option<&ContractDocument>,
+) -> Result<ContractDocument, Error> {
+    if let Some(stored) = stored {
+        proposed.inherit_grants(stored).map_err(|refusal| Error::invalid(refusal.detail))?;
+    }
+    Ok(proposed)
+}
+
 impl Proposal {
     /// Whether any of its documents is of a customer, or of the catalogue that it has.
     pub fn concerns(&self, customer: &str, catalogue: &str) -> bool {
@@ -116,8 +127,9 @@ impl Proposal {
         let contract = self.contracts.iter().filter(|own| own.root == *customer).max_by_key(|own| own.effective);
         let contract = contract.map(|own| {
             let (effective, starts) = (own.effective.min(cycle), own.starts.map(|starts| starts.min(cycle)));
-            ContractDocument { effective, starts, ..own.clone() }
+            with_grants(ContractDocument { effective, starts, ..own.clone() }, bundle.contract.as_ref())
         });
+        let contract = contract.transpose()?;
         let hierarchy = self.hierarchies.iter().rfind(|own| own.root == *customer && !own.partial);
         let before = bundle.fold(bundle.documents())?;
         let after = bundle.fold(Documents {

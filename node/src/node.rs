@@ -478,6 +478,9 @@ fn share(
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,
     };
-    let (shards, routes, grouping) = Default::default();
-    Ok((Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping }), environment.listener))
+    let (shards, routes, grouping, customer_locks) = Default::default();
+    Ok((
+        Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping, customer_locks }),
+        environment.listener,
+    ))
 }

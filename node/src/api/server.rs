@@ -21,6 +21,7 @@ use super::admin::cluster;
 use super::admin::health;
 use super::admin::internal;
 use super::customers::documents;
+use super::customers::grants;
 use super::customers::profiles;
 use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
@@ -156,6 +157,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::usage::service(usage::UsageService(context.clone())),
         rpc::documents::service(documents::DocumentsService(context.clone())),
         rpc::profiles::service(profiles::ProfilesService(context.clone())),
+        rpc::amendments::service(grants::AmendmentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::numbers::service(numbers::NumbersService(context.clone())),

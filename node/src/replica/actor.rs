@@ -23,7 +23,7 @@ use reckoner_shard::machine::apply;
 use reckoner_shard::machine::codec::{self, Entry};
 use reckoner_shard::machine::command::{self, Command, Effect, UndonePart};
 use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::due::{Due, Threshold};
+use reckoner_shard::machine::due::{Due, SpendChecks, Threshold};
 use reckoner_shard::machine::epochs::Epochs;
 use reckoner_shard::machine::level_outbox::LevelRecord;
 use reckoner_shard::machine::limits::Limit;
@@ -99,6 +99,8 @@ pub struct DueNow {
     pub due: Vec<Due>,
     pub plain: Vec<PlainDue>,
     pub thresholds: Vec<Threshold>,
+    /// Customers whose prepayments may be low, each with its current cycle.
+    pub top_ups: Vec<(AccountId, CycleId)>,
     /// Levels that end where their accounts were, and records that begin them where those are now.
     pub levels: (Vec<Command>, Vec<LevelRecord>),
     /// Version of the machine.
@@ -438,11 +440,12 @@ impl ActorState {
         let state = &mut self.state;
         again.iter().for_each(|root| state.look_again(root));
         let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
-        let thresholds = if with_thresholds { state.thresholds(now) } else { Vec::new() };
+        let SpendChecks { thresholds, top_ups } =
+            if with_thresholds { state.spend_checks(now) } else { SpendChecks::default() };
         let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
         let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
         let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
-        DueNow { due, plain, thresholds, levels, machine, ids_retained_from, may_need_numbers }
+        DueNow { due, plain, thresholds, top_ups, levels, machine, ids_retained_from, may_need_numbers }
     }
 
     fn read(&mut self, slots: Option<&[Slot]>) -> Read {

@@ -9,6 +9,7 @@ use reckoner_raft::group::Group;
 use reckoner_shard::base::id::ShardId;
 use tokio::sync::Notify;
 
+use super::customer_locks::CustomerLocks;
 use super::usage::grouping::RequestGroups;
 use super::usage::route_cache::RouteCache;
 use crate::peers::resources::Resources;
@@ -21,6 +22,7 @@ pub struct Context {
     pub shards: Arc<Shards>,
     pub routes: RouteCache,
     pub grouping: RequestGroups,
+    pub customer_locks: CustomerLocks,
 }
 
 impl Deref for Context {

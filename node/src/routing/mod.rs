@@ -2,6 +2,7 @@
 
 pub mod books;
 pub mod context;
+mod customer_locks;
 pub mod directory;
 pub mod epochs;
 pub mod identity_check;

@@ -176,6 +176,7 @@ impl Compiler<'_> {
         }
         BillToDocument::check_all(&document.bill_to, &top.key("bill_to"), &mut self.problems);
         self.check_accounts();
+        self.check_grants();
         self.check_extends(&top.key("extends"));
         self.warn_of_unused();
 

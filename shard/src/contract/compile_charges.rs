@@ -282,10 +282,10 @@ impl Compiler<'_> {
                 help,
             );
         }
-        let amount = self.amount(&own.amount, "amount", path);
+        let amount = self.prepaid_amount(own, path);
         let service = self.service(id, own.service.as_deref(), path);
         let purchase = own.purchase.then(|| Purchase { payer: own.payer.clone(), service });
-        Mechanism::Prepayment(Prepayment { amount, share, purchase })
+        Mechanism::Prepayment(Prepayment { amount, share, purchase, auto_top_up: self.auto_top_up(own, path) })
     }
 
     pub(super) fn percent_fee(

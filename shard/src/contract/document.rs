@@ -11,6 +11,7 @@ use super::document_clause::{
 };
 use super::document_commitment::{CommitmentDocument, UsageCommitmentDocument};
 use super::document_scope::ScopeDocument;
+use super::grants::GrantsDocument;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::party::BillToDocument;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
@@ -81,6 +82,9 @@ pub struct ContractDocument {
     /// The recipient details and payment due dates for the payers' bills.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bill_to: Vec<BillToDocument>,
+    /// The credits, coupons and top-ups that calls have added. Leave this out to keep them all.
+    #[serde(default, skip_serializing_if = "GrantsDocument::is_empty")]
+    pub grants: GrantsDocument,
 }
 
 /// Settings for the pro forma bill of one billing group. A pro forma bill shows what the group would pay as a separate
@@ -359,6 +363,7 @@ impl ContractDocument {
             subscriptions,
             pro_forma,
             bill_to,
+            grants: GrantsDocument::default(),
         }
     }
 

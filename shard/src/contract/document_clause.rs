@@ -7,6 +7,7 @@ use super::document_scope::{
     BandDocument, LadderPeriod, Per, PercentBase, PrivateTierDocument, ScopeDocument, TierModel, TriggerDocument, lower,
 };
 pub use super::document_tax::{TaxRateDocument, TaxTreatment};
+use super::grants::AutoTopUpDocument;
 use crate::base::id::{AccountId, Currency};
 use crate::base::time::{CycleId, Timestamp};
 use crate::pricing::document_fee::{Prorate, is_whole, whole};
@@ -248,7 +249,7 @@ clause!(
         /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Total amount paid in advance.
+        /// Total amount paid in advance. The top-ups in the contract's `grants` are added to it.
         amount: String,
         /// Percentage discount on the charges that the balance pays for. Must be below 100.
         #[serde(default = "zero")]
@@ -257,6 +258,9 @@ clause!(
         /// Taxes apply to that bill, but discounts, credits and prepayments do not. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         purchase: bool,
+        /// Buys a top-up whenever the balance is low. Requires `purchase: true`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        auto_top_up: Option<AutoTopUpDocument>,
         /// The payer billed for the prepaid `amount`. Requires `purchase: true`. Default: the root account's payer.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,

@@ -12,6 +12,15 @@ pub struct Prepayment {
     pub share: Rate,
     /// What was not bought yet of the amount is charged.
     pub purchase: Option<Purchase>,
+    pub auto_top_up: Option<Box<AutoTopUp>>,
+}
+
+/// Buys `amount` whenever the balance is `below` a threshold, at most `limit` times in a cycle.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AutoTopUp {
+    pub below: Money,
+    pub amount: Money,
+    pub limit: u32,
 }
 
 /// Who buys a prepayment.
@@ -54,7 +63,8 @@ mod tests {
     #[test]
     fn the_balance_settles_more_than_it_holds() {
         fn check(net: &str, left: &str, step: i128, expected: (&str, &str)) {
-            let prepayment = Prepayment { amount: Money::ONE, share: "0.1".parse().unwrap(), purchase: None };
+            let prepayment =
+                Prepayment { amount: Money::ONE, share: "0.1".parse().unwrap(), purchase: None, auto_top_up: None };
             let round = |drawn: Money| Some(Money((drawn.0 + step / 2) / step * step));
             let (settled, drawn) = prepayment.settle(net.parse().unwrap(), left.parse().unwrap(), step, round).unwrap();
             assert_eq!((settled.to_string().as_str(), drawn.to_string().as_str()), expected, "{net} {left}");

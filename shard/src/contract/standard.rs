@@ -61,6 +61,9 @@ impl StandardContract {
         }
         let document =
             ContractDocument::from_json(bytes).map_err(|error| invalid(format!("cannot be read: {error}")))?;
+        if !document.grants.is_empty() {
+            return Err(invalid("cannot have `grants`, which belong to one customer; remove them".to_owned()));
+        }
         let text = String::from_utf8(document.canonical()).expect("JSON is UTF-8");
         if text.len() > STANDARD_BYTES_MAX {
             return Err(too_long(text.len()));

@@ -284,6 +284,11 @@ impl Contract {
         self.subscriptions.iter().any(|subscription| subscription.at_once) || self.clauses.iter().any(is_bought)
     }
 
+    /// Whether any of its prepayments tops itself up.
+    pub fn has_auto_top_ups(&self) -> bool {
+        self.clauses.iter().any(|own| matches!(&own.mechanism, Mechanism::Prepayment(own) if own.auto_top_up.is_some()))
+    }
+
     /// Whether what a contract year is short of is a bill of its own.
     pub fn bills_shortfalls(&self) -> bool {
         let is_own =

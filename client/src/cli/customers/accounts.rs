@@ -5,6 +5,7 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
+use super::accounts_add;
 use super::accounts_import;
 use super::accounts_move;
 use crate::cli::Exit;
@@ -28,6 +29,8 @@ pub enum AccountsCommand {
     Import(accounts_import::CustomerImportArguments),
     /// Move an account to another customer's hierarchy from a given date
     Move(accounts_move::MoveArguments),
+    /// Add an account to a customer
+    Add(accounts_add::AddArguments),
 }
 
 /// Arguments of `accounts list`.
@@ -51,6 +54,7 @@ pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Resu
         AccountsCommand::List(arguments) => list(&arguments, None, globals, out).await,
         AccountsCommand::Show(arguments) => show(&globals.connect().await?, &arguments.account, None, out).await,
         AccountsCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
+        AccountsCommand::Add(arguments) => accounts_add::run(arguments, globals, out).await,
         AccountsCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
     }
 }

@@ -16,6 +16,7 @@ use super::documents::Files;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
+use crate::effect::with_grants;
 use crate::error::Error;
 use crate::files::compare::{Change, changes};
 use crate::files::documents::{Document, SourceDocument, expand, read_files};
@@ -138,7 +139,9 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
             let reply = found(client.documents(&document.root, None).await)?;
             let versions = reply.map(|reply| reply.contracts).unwrap_or_default();
             let known = contract(&versions, document.effective)?;
-            (known, serde_json::to_value(document))
+            let stored =
+                known.as_ref().and_then(|own| ContractDocument::from_json(own.value.to_string().as_bytes()).ok());
+            (known, serde_json::to_value(with_grants(ContractDocument::clone(document), stored.as_ref())?))
         }
         Document::Shared(document) => (None, serde_json::to_value(document)),
         Document::Plan(document) => (None, serde_json::to_value(document)),

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{accounts_import, accounts_move, profiles};
+use super::{accounts_import, accounts_move, grants, profiles};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
@@ -12,6 +12,8 @@ use crate::error::Error;
 pub enum CustomersCommand {
     #[command(flatten)]
     Profile(Box<profiles::ProfileCommand>),
+    #[command(flatten)]
+    Grant(grants::GrantCommand),
     /// Create customers in bulk from a CSV or JSON Lines file
     Import(accounts_import::CustomerImportArguments),
     /// Move an account to another customer, like 'accounts move'
@@ -22,6 +24,7 @@ pub enum CustomersCommand {
 pub async fn run(command: CustomersCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match command {
         CustomersCommand::Profile(command) => profiles::run(*command, globals, out).await,
+        CustomersCommand::Grant(command) => grants::run(command, globals, out).await,
         CustomersCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
         CustomersCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
     }

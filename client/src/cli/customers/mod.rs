@@ -1,12 +1,14 @@
 //! Commands for documents, catalogues, accounts and subscriptions.
 
 pub mod accounts;
+mod accounts_add;
 pub(super) mod accounts_import;
 mod accounts_move;
 pub mod catalogue;
 mod counterparts;
 pub mod diff;
 pub mod documents;
+mod grants;
 pub(super) mod group;
 pub mod import;
 mod profiles;

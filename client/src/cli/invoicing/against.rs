@@ -16,6 +16,7 @@ use super::bills::BillRow;
 use super::verify::fetch;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
+use crate::effect::with_grants;
 use crate::effect::{add, by_maker, shared_as_of};
 use crate::error::Error;
 use crate::files::bundle::{BundledBill, Documents};
@@ -66,6 +67,7 @@ pub async fn run(
     let bundle = fetch(&client, customer, None, cycle, false).await?.rated()?;
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
     let mut own = choose(&placed, customer, cycle, out)?;
+    own.contract = own.contract.map(|contract| with_grants(contract, bundle.contract.as_ref())).transpose()?;
     own.catalogue.iter_mut().for_each(|own| own.shared = shared_as_of(own, &bundle.catalogue, cycle));
     let documents = Documents {
         hierarchy: own.hierarchy.as_ref().unwrap_or(&bundle.hierarchy),

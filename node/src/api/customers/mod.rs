@@ -1,11 +1,14 @@
 //! Calls for documents, accounts, sign-ups and subscriptions.
 
 pub mod accounts;
+mod amendment;
 pub mod catalogue;
 pub mod documents;
+pub(super) mod grants;
 mod import;
 mod import_terms;
 mod jobs;
+mod new_account;
 mod newer_fields;
 pub(super) mod profiles;
 mod sign_up;

@@ -9,6 +9,8 @@ use crate::routing::context::Context;
 const FIELDS: &[(&str, &str)] = &[
     (r#""tax":"per_"#, "rounding.tax"),
     (r#""trial":{"#, "trial"),
+    (r#""grants":{"#, "grants"),
+    (r#""auto_top_up":{"#, "auto_top_up"),
     (r#""treatment":"#, "treatment"),
     (r#","reason":"#, "reason"),
     (r#""numbering":{"#, "issuer.numbering"),

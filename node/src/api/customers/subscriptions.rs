@@ -24,24 +24,18 @@ use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDoc
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::amendment::{Amendment, SubscriptionRequest};
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
+use reckoner_shard::machine::command::{Command, Done};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use tokio::time::sleep;
 
+use super::amendment::{check_may_amend, commit, newest_catalogue};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::{self, Caller};
-use crate::gate::grant::allows;
-use crate::peers::blobs;
 use crate::replica::billing::{self, FoldScope, Source};
+use crate::routing::books;
 use crate::routing::context::Context;
-use crate::routing::{books, shard_client};
-
-/// So often a request is priced anew while others change the same contract.
-const TRIES_MAX: u32 = 20;
 
 /// A request waits 5 s at most for the bill of the change before it.
 const BILL_LOOKS_MAX: u32 = 100;
@@ -62,13 +56,7 @@ pub async fn change(
     wanted: WireRequest,
 ) -> Result<SubscriptionReply, ApiError> {
     let (root, kinds) = (wire::account_in(&wanted.customer)?, &caller.grant().documents);
-    if !allows(kinds, "Contract") {
-        return Err(ApiError::forbidden(format!(
-            "{} may apply only documents of kind {}",
-            caller.name(),
-            kinds.join(", ")
-        )));
-    }
+    check_may_amend(caller)?;
     if wanted.after_payment && !kinds.is_empty() {
         return Err(ApiError::forbidden(format!(
             "{} is restricted to certain document kinds, so it cannot initiate payments",
@@ -80,50 +68,47 @@ pub async fn change(
         await_purchase_bill(context, &root).await?;
     }
 
-    for _ in 0..TRIES_MAX {
-        let (amendment, mut reply, Preview { due, currency, payer, .. }) = prepare(context, &root, &wanted).await?;
+    let (reply, done) = commit(context, &root, || attempt(context, &root, &wanted, expected)).await?;
+    Ok(if done == Done::Bought { SubscriptionReply { verdict: "changed".to_owned(), ..reply } } else { reply })
+}
 
-        // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
-        if amendment.effective.is_none() {
-            return Ok(SubscriptionReply { verdict: "same".to_owned(), ..reply });
-        }
-        if expected.is_some_and(|expected| expected != due) {
-            let detail = format!(
-                "the change would cost {} {}, not the expected {}; nothing was changed",
-                reply.due, reply.currency, wanted.expect
-            );
-            return Err(Refusal::new(Reason::VersionConflict, detail).into());
-        }
-        if wanted.dry_run {
-            return Ok(reply);
-        }
+/// The reply to a request, and the command that carries it out if there is anything to do.
+async fn attempt(
+    context: &Arc<Context>,
+    root: &AccountId,
+    wanted: &WireRequest,
+    expected: Option<Money>,
+) -> Result<(SubscriptionReply, Option<Command>), ApiError> {
+    let (amendment, reply, Preview { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
 
-        let (id, action) = (wanted.id.as_str().into(), wanted.action.as_str().into());
-        let from = amendment.effective.map_or(Day(0), Day::of);
-        let purchase =
-            Purchase { id, action, from, due, currency, contract: amendment.document, replaces: amendment.replaces };
-        let (command, verdict) = match payer.filter(|_| wanted.after_payment && due > Money::ZERO) {
-            Some(payer) => {
-                (books::command(context, books::of_payer(&root, &payer, PayerAction::Buy(purchase.into()))), "waiting")
-            }
-            None => {
-                let event = Some(Box::new(purchase.event()));
-                (Command::AmendContract { document: purchase.contract, replaces: purchase.replaces, event }, "changed")
-            }
-        };
-        let (_, outcomes, _) = shard_client::execute_in(context, slot_of(root.as_str()), &[command]).await?;
-        match outcomes.into_iter().next() {
-            Some(CommandOutcome::Refused(refusal)) if refusal.reason == Reason::VersionConflict => continue,
-            Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
-            Some(CommandOutcome::Done(Done::Bought)) => "changed".clone_into(&mut reply.verdict),
-            _ => verdict.clone_into(&mut reply.verdict),
-        }
-        return Ok(reply);
+    // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
+    let Some(from) = amendment.effective.map(Day::of) else {
+        return Ok((SubscriptionReply { verdict: "same".to_owned(), ..reply }, None));
+    };
+    if expected.is_some_and(|expected| expected != due) {
+        let detail = format!(
+            "the change would cost {} {}, not the expected {}; nothing was changed",
+            reply.due, reply.currency, wanted.expect
+        );
+        return Err(Refusal::new(Reason::VersionConflict, detail).into());
     }
-    Err(ApiError::unavailable(format!(
-        "other requests kept changing the contract of '{root}' while this subscription change was being priced; try \
-         again"
-    )))
+    if wanted.dry_run {
+        return Ok((reply, None));
+    }
+
+    let (id, action) = (wanted.id.as_str().into(), wanted.action.as_str().into());
+    let purchase =
+        Purchase { id, action, from, due, currency, contract: amendment.document, replaces: amendment.replaces };
+    let (command, verdict) = match payer.filter(|_| wanted.after_payment && due > Money::ZERO) {
+        Some(payer) => {
+            (books::command(context, books::of_payer(root, &payer, PayerAction::Buy(purchase.into()))), "waiting")
+        }
+        None => {
+            let event = Some(Box::new(purchase.event()));
+            (Command::AmendContract { document: purchase.contract, replaces: purchase.replaces, event }, "changed")
+        }
+    };
+    Ok((SubscriptionReply { verdict: verdict.to_owned(), ..reply }, Some(command)))
 }
 
 /// What the change before gives back may pay this one, but is in the books only with its bill.
@@ -255,20 +240,6 @@ fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> 
         })
     });
     rows.collect()
-}
-
-async fn newest_catalogue(
-    context: &Arc<Context>,
-    view: &View,
-    hierarchy: &Hierarchy,
-) -> Result<Arc<Catalogue>, ApiError> {
-    let missing =
-        || ApiError::unavailable(format!("catalogue {} has not reached this node yet; try again", hierarchy.catalogue));
-    let versions = view.catalogues.get(&hierarchy.catalogue);
-    let version = versions.and_then(|versions| versions.iter().rfind(|own| own.is_for(&hierarchy.root)));
-    let hash = &version.ok_or_else(missing)?.hash;
-    blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
-    context.catalogues.load(hash).ok().flatten().ok_or_else(missing)
 }
 
 /// Reads a request. A field that its action does not know is refused, for somebody means something by it.

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::agreement::{Agreement, PlainOutcome};
 use super::numbering::BillBatch;
-use super::thresholds;
+use super::{thresholds, top_ups};
 use crate::drive::admin::versions::Versions;
 use crate::drive::moves::levels;
 use crate::drive::reconciler::{Reconcile, Wake};
@@ -165,9 +165,12 @@ impl CycleClock {
             let (context, shard) = (self.context.clone(), self.shard.clone());
             self.levels = Some(task::spawn(levels::carry(context, shard, level_records)));
         }
-        if !found.thresholds.is_empty() {
+        if !found.thresholds.is_empty() || !found.top_ups.is_empty() {
             let (context, shard) = (self.context.clone(), self.shard.clone());
-            self.thresholds = Some(task::spawn(thresholds::start_run(context, shard, found.thresholds)));
+            self.thresholds = Some(task::spawn(async move {
+                top_ups::buy_all(&context, &shard, found.top_ups).await;
+                thresholds::start_run(context, shard, found.thresholds).await;
+            }));
         }
 
         let mut commands: Vec<Command> = Vec::new();

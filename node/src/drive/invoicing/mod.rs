@@ -4,3 +4,4 @@ mod agreement;
 pub mod cycle_clock;
 mod numbering;
 pub(crate) mod thresholds;
+mod top_ups;

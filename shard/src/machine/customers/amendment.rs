@@ -1,6 +1,7 @@
-//! A subscription to a plan changes: its contract gets one more line, and goes on otherwise as it is (BILLING.md
-//! decision 23). A call and a file make the same document, and the same checks hold for both.
+//! Amends a contract with a subscription change or a grant, and leaves the rest as it is (BILLING.md decision 23). A
+//! call and a file make the same document, and the same checks hold for both.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::root_row::{ContractVersion, RootRow, governing};
@@ -10,12 +11,14 @@ use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
-use crate::contract::document::{ChangeDocument, ContractDocument, SubscriptionDocument};
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::contract::document::{ChangeDocument, ClauseDocument, ContractDocument, SubscriptionDocument};
+use crate::contract::grant_request::GrantRequest;
 use crate::contract::subscription::Subscriber;
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Clause, Contract};
 use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::machine::query::View;
-use crate::machine::state::Blobs;
+use crate::machine::state::{Blobs, CONTRACT_BYTES_MAX};
 use crate::pricing::catalogue::Catalogue;
 
 /// In place of the hash of a contract, where a customer has none.
@@ -59,42 +62,71 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<Amendment, Refusal> {
         let row = self.root(root)?.row();
-        let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
-        let catalogue_of = |cycle| blobs.catalogue(&governing(versions, root, cycle)?.hash);
-        let missing =
-            || Refusal::new(Reason::CatalogueChanging, "this node has not received the catalogue yet; try again");
-        let catalogue = catalogue_of(CycleId::LAST).ok_or_else(missing)?;
-
-        let latest = row.contracts.last();
-        let mut document = latest
-            .and_then(document_of)
-            .unwrap_or_else(|| ContractDocument::empty(root, row.cycles.open, row.cycles.first));
+        let (catalogue_of, mut document) = (self.catalogues_of(&row, blobs), row.newest_document());
+        let catalogue = newest_catalogue(&catalogue_of)?;
         let (id, day) = request.add_to(&mut document)?;
-        let effective = row.next_effective();
-        check_day(&row, id, day, effective, document.until)?;
+        check_day(&row, id, day, row.next_effective(), document.until)?;
+        let amendment = row.amendment(&document, &catalogue_of)?;
 
-        // Only what the request adds is told.
-        let work = Work::checking(CHECK_STEPS_MAX);
-        let contract = Contract::compile_within(&document, Some(&catalogue), Some(&row.hierarchy), &work);
-        let contract = contract.map_err(|problems| refusal_of(&without_paths(problems)))?;
-        check_plans(&row, &contract, effective, &catalogue_of)?;
-        let told = latest
-            .and_then(document_of)
-            .map(|own| own.check(Some(&catalogue), Some(&row.hierarchy)))
-            .unwrap_or_default();
-        let warnings =
-            document.check(Some(&catalogue), Some(&row.hierarchy)).into_iter().filter(|own| !told.contains(own));
-
-        let before = latest.map(ContractVersion::compile).transpose()?;
-        let [before, after] = [before.as_ref(), Some(&contract)].map(|own| course(own, id, &catalogue, &row).1);
-        Ok(Amendment {
-            effective: first_difference(&before, &after),
-            warnings: without_paths(warnings.collect()),
-            document: document.canonical(),
-            replaces: latest.map_or(NO_CONTRACT, |own| own.hash),
-            contract: Arc::new(contract),
-        })
+        let before = row.contracts.last().map(ContractVersion::compile).transpose()?;
+        let [before, after] =
+            [before.as_ref(), Some(&*amendment.contract)].map(|own| course(own, id, &catalogue, &row).1);
+        Ok(Amendment { effective: first_difference(&before, &after), ..amendment })
     }
+
+    /// The newest contract of a customer with a grant in it, and the clause concerned. `current` is today's cycle.
+    ///
+    /// # Errors
+    /// VERSION_CONFLICT for an id that has other terms; whatever a document with the same clause would be refused for.
+    pub fn grant(
+        &self,
+        root: &AccountId,
+        request: &GrantRequest,
+        current: CycleId,
+        blobs: &dyn Blobs,
+    ) -> Result<(Amendment, Clause), Refusal> {
+        check_upgraded(self.machine)?;
+        let row = self.root(root)?.row();
+        let (catalogue_of, before) = (self.catalogues_of(&row, blobs), row.newest_document());
+        let current = current.max(row.cycles.open);
+        let (first, can_wait) = match request {
+            GrantRequest::Clause(own) => (own.effective.unwrap_or(current), true),
+            _ => (current, false),
+        };
+
+        // A grant with the id of a shared clause would replace that clause.
+        let (latest, catalogue) = (row.contracts.last(), newest_catalogue(&catalogue_of)?);
+        let terms = match row.merged_contract(first.max(before.effective), (latest, row.residence), &catalogue)? {
+            Some(merged) => Some(merged),
+            None => latest.map(ContractVersion::compile).transpose()?,
+        };
+        let mut document = before.clone();
+        let id = request.add_to(&mut document, &terms.map(|own| own.clauses).unwrap_or_default(), current)?;
+        let is_new = document != before;
+        if is_new {
+            check_grant_cycle(&row, first, can_wait, document.until)?;
+        }
+        if document.clauses.len() > before.clauses.len() && row.cycles.balances.keys().any(|key| *key.of == *id) {
+            let detail = format!("an earlier clause with the id {id} has left a balance; use a different id");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
+        let amendment = row.amendment(&document, &catalogue_of)?;
+        let clause = amendment.contract.clauses.iter().find(|own| own.id.as_str() == id).cloned();
+        let clause = clause.expect("a contract that compiles has the clause of every grant");
+        Ok((Amendment { effective: is_new.then(|| row.hierarchy.calendar.start(first)), ..amendment }, clause))
+    }
+
+    fn catalogues_of(&self, row: &RootRow, blobs: &dyn Blobs) -> impl Fn(CycleId) -> Option<Arc<Catalogue>> {
+        let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
+        move |cycle| blobs.catalogue(&governing(versions, &row.hierarchy.root, cycle)?.hash)
+    }
+}
+
+fn newest_catalogue(catalogue_of: CatalogueOf<'_>) -> Result<Arc<Catalogue>, Refusal> {
+    catalogue_of(CycleId::LAST).ok_or_else(|| {
+        Refusal::new(Reason::CatalogueChanging, "this node has not received the catalogue yet; try again")
+    })
 }
 
 impl SubscriptionRequest {
@@ -153,15 +185,88 @@ impl RootRow {
         self.contracts.last().map_or(self.cycles.open, |latest| latest.effective.max(self.cycles.open))
     }
 
-    /// Whether a document is its newest contract with other subscriptions to plans, and nothing else.
+    /// Whether a document is its newest contract with other grants or subscriptions to plans, and nothing else.
     pub(super) fn is_amendment(&self, document: &ContractDocument) -> bool {
-        let without_plans = |mut own: ContractDocument| {
-            own.subscriptions.retain(|own| own.plan.is_none());
-            own
-        };
         let latest = self.contracts.last().and_then(document_of).filter(|latest| latest != document);
-        latest.is_some_and(|latest| without_plans(latest) == without_plans(document.clone()))
+        latest.is_some_and(|latest| latest.without_amendments() == document.clone().without_amendments())
     }
+
+    /// The newest contract, or an empty one for a customer without any.
+    fn newest_document(&self) -> ContractDocument {
+        let empty = || ContractDocument::empty(&self.hierarchy.root, self.cycles.open, self.cycles.first);
+        self.contracts.last().and_then(document_of).unwrap_or_else(empty)
+    }
+
+    /// Checks a changed copy of the newest contract. The caller sets the first day that differs.
+    fn amendment(&self, document: &ContractDocument, catalogue_of: CatalogueOf<'_>) -> Result<Amendment, Refusal> {
+        let (latest, catalogue) = (self.contracts.last(), newest_catalogue(catalogue_of)?);
+        let work = Work::checking(CHECK_STEPS_MAX);
+        let contract = Contract::compile_within(document, Some(&catalogue), Some(&self.hierarchy), &work);
+        let contract = contract.map_err(|problems| refusal_of(&without_paths(problems)))?;
+        check_plans(self, &contract, self.next_effective(), catalogue_of)?;
+
+        // Only the warnings that the request causes are reported.
+        let check = |own: &ContractDocument| own.check(Some(&catalogue), Some(&self.hierarchy));
+        let known = latest.and_then(document_of).as_ref().map(check).unwrap_or_default();
+        Ok(Amendment {
+            effective: None,
+            warnings: without_paths(check(document).into_iter().filter(|own| !known.contains(own)).collect()),
+            document: document.canonical(),
+            replaces: latest.map_or(NO_CONTRACT, |own| own.hash),
+            contract: Arc::new(contract),
+        })
+    }
+}
+
+/// Gives a document the grants of the version that it replaces, and returns the bytes to store in place of its `json`.
+pub(super) fn with_grants<'j>(
+    document: &mut ContractDocument,
+    json: &'j [u8],
+    replaced: Option<&ContractVersion>,
+) -> Result<Cow<'j, [u8]>, Refusal> {
+    let Some(replaced) = replaced.and_then(document_of).filter(|own| !own.grants.is_empty()) else {
+        return Ok(Cow::Borrowed(json));
+    };
+    document.inherit_grants(&replaced)?;
+    let json = document.canonical();
+    if json.len() > CONTRACT_BYTES_MAX {
+        let detail =
+            format!("with its grants, the contract exceeds the limit of {CONTRACT_BYTES_MAX} bytes; shorten it");
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    Ok(Cow::Owned(json))
+}
+
+/// Rejects the fields of grants under a machine version whose release cannot read them.
+pub(super) fn check_grant_fields(document: &ContractDocument, machine: u32) -> Result<(), Refusal> {
+    let has_rule = |own: &ClauseDocument| matches!(own, ClauseDocument::Prepayment(own) if own.auto_top_up.is_some());
+    if document.grants.is_empty() && !document.clauses.iter().any(has_rule) { Ok(()) } else { check_upgraded(machine) }
+}
+
+fn check_upgraded(machine: u32) -> Result<(), Refusal> {
+    if machine > FIRST_MACHINE {
+        return Ok(());
+    }
+    let detail = "grants and top-ups need every node to run this release; finish the upgrade and try again";
+    Err(Refusal::new(Reason::InvalidDocument, detail))
+}
+
+/// A grant starts in an open cycle that the newest contract governs. A credit or a coupon `can_wait` for such a cycle.
+fn check_grant_cycle(row: &RootRow, first: CycleId, can_wait: bool, until: Option<CycleId>) -> Result<(), Refusal> {
+    let (root, earliest) = (&row.hierarchy.root, row.next_effective());
+    if let Some(until) = until.filter(|until| *until <= first.max(earliest)) {
+        let detail = format!("the contract of customer '{root}' ends before cycle {until}; apply a new contract first");
+        return Err(Refusal::new(Reason::VersionConflict, detail));
+    }
+    if first < earliest {
+        let next = if can_wait { "set `effective` to" } else { "send the request again in" };
+        let detail = format!(
+            "cycle {first} of customer '{root}' is closed, or is before its latest contract version starts; {next} \
+             {earliest} or later"
+        );
+        return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+    }
+    Ok(())
 }
 
 /// Whether the subscriptions to plans of a version that governs from a cycle on can follow those of the others.
@@ -189,7 +294,8 @@ pub(super) fn check_plans(
         if same.is_none() && runs() {
             return refuse(format!(
                 "subscription {id} is still active but is missing from this contract; copy it into the contract from \
-                 the output of 'subscriptions list --yaml', and then cancel it if it should end"
+                 the output of 'subscriptions list --yaml', and then cancel it if it should end. To change only the \
+                 customer's name, address or tax id, use 'customers update', which needs no contract"
             ));
         }
         let is_older = |own: &[_]| own.len() < plan.changes.len() && plan.changes.starts_with(own);
@@ -276,7 +382,7 @@ fn course<'a, 'c>(
     })
 }
 
-fn document_of(version: &ContractVersion) -> Option<ContractDocument> {
+pub(super) fn document_of(version: &ContractVersion) -> Option<ContractDocument> {
     ContractDocument::from_json(&version.document).ok()
 }
 

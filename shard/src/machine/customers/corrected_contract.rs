@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::amendment::check_plans;
+use super::amendment::{check_plans, with_grants};
 use super::root_row::AutomaticBills;
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
@@ -25,10 +25,6 @@ impl RootRow {
         json: &[u8],
         catalogue_of: &dyn Fn(CycleId) -> Option<Arc<Catalogue>>,
     ) -> Result<(), Refusal> {
-        let hash = *blake3::hash(json).as_bytes();
-        if self.contract_at(cycle).is_some_and(|own| own.hash == hash) {
-            return Ok(());
-        }
         if json.len() > CONTRACT_BYTES_MAX || self.contracts.len() >= CONTRACT_VERSIONS_MAX {
             let detail = format!(
                 "a customer can have at most {CONTRACT_VERSIONS_MAX} contract versions of {CONTRACT_BYTES_MAX} bytes"
@@ -36,8 +32,13 @@ impl RootRow {
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let invalid = |detail: String| Refusal::new(Reason::InvalidDocument, detail);
-        let document = ContractDocument::from_json(json)
+        let mut document = ContractDocument::from_json(json)
             .map_err(|error| invalid(format!("the contract cannot be read: {error}")))?;
+        let json = &*with_grants(&mut document, json, self.contract_at(cycle))?;
+        let hash = *blake3::hash(json).as_bytes();
+        if self.contract_at(cycle).is_some_and(|own| own.hash == hash) {
+            return Ok(());
+        }
         let (catalogue, work) = (catalogue_of(CycleId::LAST), Work::trusting(APPLY_STEPS_MAX));
         let contract = Contract::compile_within(&document, catalogue.as_deref(), Some(&self.hierarchy), &work);
         let contract = contract.map_err(|problems| refusal_of(&problems))?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::amendment::{NO_CONTRACT, check_plans};
+use super::amendment::{NO_CONTRACT, check_grant_fields, check_plans, with_grants};
 use super::catalogues::check_not_pending;
 use super::roots::Root;
 use super::unbilled_terms::check_unbilled_terms;
@@ -213,9 +213,12 @@ impl State {
         job: &str,
         replaces: Option<&Hash>,
     ) -> Result<Done, Refusal> {
-        let document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
+        let mut document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
+        check_grant_fields(&document, self.machine)?;
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
+        // An amendment already has the grants of the version that it replaces.
+        let bytes = &*with_grants(&mut document, bytes, row.contracts.last().filter(|_| replaces.is_none()))?;
         let hash = *blake3::hash(bytes).as_bytes();
         if row.contracts.last().is_some_and(|latest| latest.hash == hash) || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);

@@ -1,6 +1,7 @@
 //! Stores customers: hierarchies, enrolment, contracts and catalogue versions.
 
 pub mod amendment;
+mod auto_top_up;
 pub mod catalogues;
 mod corrected_contract;
 pub mod enrolment;
@@ -15,6 +16,8 @@ mod versions;
 
 #[cfg(test)]
 mod documents_test;
+#[cfg(test)]
+mod grants_test;
 #[cfg(test)]
 mod unbilled_terms_test;
 #[cfg(test)]

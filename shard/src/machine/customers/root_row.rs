@@ -58,11 +58,17 @@ pub struct AutomaticBills {
     pub purchases: bool,
     /// It bills shortfalls by themselves.
     pub shortfalls: bool,
+    /// It has a prepayment that tops itself up.
+    pub top_ups: bool,
 }
 
 impl AutomaticBills {
     pub(in crate::machine) fn of(contract: &Contract) -> AutomaticBills {
-        AutomaticBills { purchases: contract.has_purchases(), shortfalls: contract.bills_shortfalls() }
+        AutomaticBills {
+            purchases: contract.has_purchases(),
+            shortfalls: contract.bills_shortfalls(),
+            top_ups: contract.has_auto_top_ups(),
+        }
     }
 }
 

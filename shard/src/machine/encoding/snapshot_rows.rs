@@ -263,7 +263,9 @@ fn contract_to_wire(contract: &ContractVersion) -> wire_state::Contract {
         until: contract.until.map(|until| until.ordinal()),
         document: contract.document.to_vec(),
         stages: contract.stages,
-        automatic: u32::from(contract.automatic.purchases) | u32::from(contract.automatic.shortfalls) << 1,
+        automatic: u32::from(contract.automatic.purchases)
+            | u32::from(contract.automatic.shortfalls) << 1
+            | u32::from(contract.automatic.top_ups) << 2,
     }
 }
 
@@ -279,6 +281,7 @@ pub(super) fn documents_from_wire(root: &wire_state::Root) -> Result<OwnDocument
             automatic: AutomaticBills {
                 purchases: contract.automatic & 1 != 0,
                 shortfalls: contract.automatic & 2 != 0,
+                top_ups: contract.automatic & 4 != 0,
             },
         })
     };

@@ -48,6 +48,14 @@ pub struct Threshold {
     pub spend: Money,
 }
 
+/// The customers whose spend has to be estimated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpendChecks {
+    pub thresholds: Vec<Threshold>,
+    /// Customers with automatic top-ups, each with its current cycle.
+    pub top_ups: Vec<(AccountId, CycleId)>,
+}
+
 /// What one look lists.
 #[derive(Clone, Copy)]
 struct Look {
@@ -101,6 +109,13 @@ impl RootRow {
         if goes_by_days { cut.min(tomorrow) } else { cut }
     }
 
+    /// Its name and current cycle, if a prepayment may top itself up now.
+    fn top_up_check(&self, now: Timestamp) -> Option<(AccountId, CycleId)> {
+        let cycle = self.cycles.calendar.cycle_at(now);
+        let is_open = self.halted.is_none() && cycle >= self.cycles.open;
+        (is_open && self.contract_at(cycle)?.automatic.top_ups).then(|| (self.hierarchy.root.clone(), cycle))
+    }
+
     /// The threshold that its open cycle may have come to.
     fn threshold(&self, slot: Slot, now: Timestamp) -> Option<Threshold> {
         let (spend, cycles) = (self.hierarchy.interim.spend?, &self.cycles);
@@ -128,9 +143,9 @@ impl LiveSlot {
                 *time = NEVER;
                 continue;
             };
-            match row.hierarchy.interim.spend {
-                Some(_) => known.with_threshold.insert(root),
-                None => known.with_threshold.remove(&root),
+            match row.hierarchy.interim.spend.is_some() || row.contracts.iter().any(|own| own.automatic.top_ups) {
+                true => known.with_threshold.insert(root),
+                false => known.with_threshold.remove(&root),
             };
             let Some((cycle, step)) = row.due(now) else {
                 *time = row.next_due(now);
@@ -195,7 +210,12 @@ impl State {
     /// The hierarchies whose open cycle may have come to a threshold since they were last handed out: once a minute at
     /// most, and only where something changed. They are known once [`State::due`] came by.
     pub fn thresholds(&mut self, now: Timestamp) -> Vec<Threshold> {
-        let mut thresholds = Vec::new();
+        self.spend_checks(now).thresholds
+    }
+
+    /// The same, together with the customers whose prepayments may be low.
+    pub fn spend_checks(&mut self, now: Timestamp) -> SpendChecks {
+        let mut checks = SpendChecks::default();
         for live in self.slots.iter_mut().flatten() {
             let (data, known) = (&live.data, &mut live.due);
             // A clock that was set back must not put the next look off for long.
@@ -206,9 +226,10 @@ impl State {
             }
             (known.thresholds_at, known.is_written) = (now, false);
             let rows = known.with_threshold.iter().map(|root| data.roots.row(*root));
-            thresholds.extend(rows.filter_map(|row| row.threshold(data.slot, now)));
+            checks.thresholds.extend(rows.clone().filter_map(|row| row.threshold(data.slot, now)));
+            checks.top_ups.extend(rows.filter_map(|row| row.top_up_check(now)));
         }
-        thresholds
+        checks
     }
 
     /// Forgets when anything is due, as a restart does.

@@ -22,7 +22,7 @@ pub(in crate::machine) struct Timetable {
     pub earliest: Timestamp,
     /// Whether any of them may be [`FOLDING`].
     pub has_folds: bool,
-    /// Numbers of the hierarchies that have interim bills at an amount of spend.
+    /// Numbers of the hierarchies that have interim bills at an amount of spend, or automatic top-ups.
     pub with_threshold: BTreeSet<u32>,
     /// When these were last handed out, and whether the slot was written to since.
     pub thresholds_at: Timestamp,

@@ -1,0 +1,52 @@
+//! Proposes automatic top-ups. Each one names the contract version that it was computed from, so a repeated proposal or
+//! one from a former leader buys nothing twice.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::amendment::Amendment;
+use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::placement::slot_of;
+
+use crate::base::workers;
+use crate::replica::billing::{self, FoldScope};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+
+/// One customer's turn ends after so many attempts. The next check continues.
+const ATTEMPTS_MAX: usize = 32;
+
+/// Tops up the low prepayments of some customers, each in its current cycle.
+pub async fn buy_all(context: &Arc<Context>, shard: &Shard, customers: Vec<(AccountId, CycleId)>) {
+    for (root, cycle) in customers {
+        if let Err(error) = buy(context, shard, &root, cycle).await {
+            tracing::warn!(%root, %cycle, %error, "could not top up a prepayment automatically");
+        }
+    }
+}
+
+async fn buy(
+    context: &Arc<Context>,
+    shard: &Shard,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    // Charges beyond the old balance draw on a top-up at once, so one top-up may not be enough.
+    for _ in 0..ATTEMPTS_MAX {
+        let view = shard.view(Some(slot_of(root.as_str()))).await?.view;
+        let source = billing::source(context, &view, root, cycle, FoldScope::Now).await?.fold;
+        let blobs = context.catalogues.clone();
+        let due = workers::run(context.workers.as_ref(), move || view.due_top_up(&source, blobs.as_ref())).await??;
+        let Some(Amendment { document, replaces, .. }) = due else { break };
+        let (mut outcomes, _) = shard.command(&[Command::AmendContract { document, replaces, event: None }]).await?;
+        if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
+            && refusal.reason != Reason::VersionConflict
+        {
+            return Err(refusal.into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! Checks the grants of a contract, and compiles the top-ups of a prepayment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::compile::{AMOUNT_MAX, Compiler};
+use super::document::ClauseDocument::{self, Credit, FixedDiscount, Percent, Prepayment};
+use super::document_clause::PrepaymentDocument;
+use super::prepayment::AutoTopUp;
+use crate::base::money::Money;
+use crate::base::problem::DocumentPath;
+
+/// Automatic top-ups in one cycle, by default and at most. Each one takes a contract version.
+const LIMIT_DEFAULT: u32 = 5;
+const LIMIT_MAX: u32 = 31;
+
+impl Compiler<'_> {
+    pub(super) fn check_grants(&mut self) {
+        let document = self.document;
+        if document.grants.is_empty() {
+            return;
+        }
+        let path = DocumentPath::top().key("grants");
+        let clauses: BTreeMap<&str, &ClauseDocument> = document.clauses.iter().map(|own| (own.id(), own)).collect();
+        for (index, id) in document.grants.clauses.iter().enumerate() {
+            if !matches!(clauses.get(id.as_str()), Some(Credit(_) | Percent(_) | FixedDiscount(_) | Prepayment(_))) {
+                self.problems.error(
+                    &path.key("clauses").index(index),
+                    format!("grant {id} is not a credit, percent, fixed_discount or prepayment clause of the contract"),
+                    "add the clause to `clauses`, or remove its id from `grants`",
+                );
+            }
+        }
+
+        let mut seen = BTreeSet::new();
+        for (index, own) in document.grants.top_ups.iter().enumerate() {
+            let (id, path) = (&own.id, path.key("top_ups").index(index));
+            if !seen.insert(id) {
+                self.problems.error(&path.key("id"), format!("top-up {id} is listed twice"), "remove the duplicate");
+            }
+            if !matches!(clauses.get(own.prepayment.as_str()), Some(Prepayment(_))) {
+                return self.problems.error(
+                    &path.key("prepayment"),
+                    format!("prepayment {} has top-up {id}, but is missing from the contract", own.prepayment),
+                    "keep the prepayment clause, and set its `effective` and `until` if it should end",
+                );
+            }
+        }
+    }
+
+    /// The amount of a prepayment together with its top-ups.
+    pub(super) fn prepaid_amount(&mut self, clause: &PrepaymentDocument, path: &DocumentPath) -> Money {
+        let (document, mut sum) = (self.document, self.amount(&clause.amount, "amount", path));
+        for (index, own) in document.grants.top_ups.iter().enumerate().filter(|(_, own)| own.prepayment == clause.id) {
+            let path = DocumentPath::top().key("grants").key("top_ups").index(index);
+            sum = Money(sum.0 + self.amount(&own.amount, "amount", &path).0);
+            if sum > AMOUNT_MAX {
+                let message = format!("prepayment {} and its top-ups add up to more than {AMOUNT_MAX}", clause.id);
+                self.problems.error(&path, message, "use a smaller amount, or another prepayment");
+                break;
+            }
+        }
+        sum
+    }
+
+    pub(super) fn auto_top_up(&mut self, clause: &PrepaymentDocument, path: &DocumentPath) -> Option<Box<AutoTopUp>> {
+        let (rule, path) = (clause.auto_top_up.as_ref()?, path.key("auto_top_up"));
+        if !clause.purchase {
+            let message = format!("prepayment {} would be topped up without a bill", clause.id);
+            self.problems.error(&path, message, "add `purchase: true`, or remove `auto_top_up`");
+        }
+        let [below, amount] = [("below", &rule.below), ("amount", &rule.amount)].map(|(field, text)| {
+            let value = self.amount(text, field, &path);
+            if value.is_zero() && !self.problems.has_errors() {
+                let message = format!("`{field}` of an automatic top-up is zero");
+                self.problems.error(&path.key(field), message, "use an amount above zero");
+            }
+            value
+        });
+        let limit = rule.limit.unwrap_or(LIMIT_DEFAULT);
+        if !(1..=LIMIT_MAX).contains(&limit) {
+            let message = format!("a `limit` of {limit} automatic top-ups in a cycle is out of range");
+            self.problems.error(&path.key("limit"), message, format!("use a number from 1 to {LIMIT_MAX}"));
+        }
+        Some(Box::new(AutoTopUp { below, amount, limit }))
+    }
+}

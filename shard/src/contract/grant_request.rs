@@ -1,0 +1,173 @@
+//! Writes a requested credit, coupon or top-up into a contract document. A repeated request changes nothing.
+
+use serde_json::{Value, json};
+
+use super::document::{ClauseDocument, ContractDocument};
+use super::document_clause::CreditStage;
+use super::grants::{AutoTopUpDocument, TopUpDocument};
+use super::terms::{Clause, Mechanism};
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, CycleOrDay};
+
+/// The id of the prepayment that a first top-up opens, unless the request names one.
+const DEFAULT_PREPAYMENT: &str = "prepaid";
+
+/// A change to the grants of a customer. A `prepayment` of `None` stands for the customer's only prepayment.
+#[derive(Clone, Debug)]
+pub enum GrantRequest {
+    Clause(ClauseGrant),
+    TopUp { id: String, prepayment: Option<String>, amount: Money, is_automatic: bool },
+    AutoTopUp { prepayment: Option<String>, rule: Option<AutoTopUpDocument> },
+}
+
+/// A credit or a coupon.
+#[derive(Clone, Debug)]
+pub struct ClauseGrant {
+    pub id: String,
+    pub text: Option<String>,
+    pub benefit: Benefit,
+    /// Defaults to the current cycle.
+    pub effective: Option<CycleId>,
+    /// The number of cycles that it lasts. `None` is forever.
+    pub months: Option<u32>,
+}
+
+/// The reduction that a credit or a coupon gives.
+#[derive(Clone, Debug)]
+pub enum Benefit {
+    Credit(Money, CreditStage),
+    PercentOff(String),
+    AmountOff(Money),
+}
+
+impl GrantRequest {
+    /// Changes the document, and returns the id of the clause concerned. `clauses` are all of the customer's clauses
+    /// before the change, and `current` is the current cycle.
+    pub(crate) fn add_to(
+        &self,
+        document: &mut ContractDocument,
+        clauses: &[Clause],
+        current: CycleId,
+    ) -> Result<String, Refusal> {
+        match self {
+            GrantRequest::Clause(grant) => grant.add_to(document, clauses, current).map(|()| grant.id.clone()),
+            GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
+                if let Some(known) = document.grants.top_ups.iter().find(|own| own.id == *id) {
+                    let is_same = known.amount.parse().ok() == Some(*amount)
+                        && prepayment.as_ref().is_none_or(|own| *own == known.prepayment);
+                    return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };
+                }
+                let prepayment = choose_prepayment(prepayment.as_deref(), clauses, current)?;
+                open_prepayment(document, clauses, &prepayment, current);
+                document.grants.top_ups.push(TopUpDocument {
+                    id: id.clone(),
+                    prepayment: prepayment.clone(),
+                    amount: amount.to_string(),
+                    automatic: is_automatic.then_some(current),
+                });
+                Ok(prepayment)
+            }
+            GrantRequest::AutoTopUp { prepayment, rule } => {
+                let id = choose_prepayment(prepayment.as_deref(), clauses, current)?;
+                if rule.is_none() && !has_clause(clauses, &id) {
+                    let detail = "the customer has no prepayment, so there are no automatic top-ups to stop";
+                    return Err(Refusal::new(Reason::NotFound, detail));
+                }
+                open_prepayment(document, clauses, &id, current);
+                set_rule(document, &id, rule.clone())?;
+                Ok(id)
+            }
+        }
+    }
+}
+
+impl ClauseGrant {
+    fn add_to(&self, document: &mut ContractDocument, clauses: &[Clause], current: CycleId) -> Result<(), Refusal> {
+        // A request that is repeated in a later cycle still means the cycle of its first attempt.
+        let known = document.granted(&self.id);
+        let first = known.and_then(|own| own.heading().effective).map(CycleOrDay::first);
+        let clause = self.clause(self.effective.or(first).unwrap_or(current))?;
+        match known {
+            Some(known) if *known == clause => {}
+            None if !has_clause(clauses, &self.id) => grant(document, clause),
+            _ => return Err(other_terms(&self.id)),
+        }
+        Ok(())
+    }
+
+    fn clause(&self, effective: CycleId) -> Result<ClauseDocument, Refusal> {
+        let end = |months: u32| {
+            let until = effective.ordinal().checked_add(months).and_then(CycleId::from_ordinal);
+            until.filter(|_| months > 0).ok_or_else(|| {
+                let detail = format!("a grant cannot last {months} months; set `months` to a number such as 3");
+                Refusal::new(Reason::InvalidValue, detail)
+            })
+        };
+        let mut fields = match &self.benefit {
+            Benefit::Credit(amount, stage) => {
+                json!({ "mechanism": "credit", "amount": amount.to_string(), "stage": stage })
+            }
+            Benefit::PercentOff(off) => json!({ "mechanism": "percent", "kind": "cross_service", "percent": off }),
+            Benefit::AmountOff(off) => json!({ "mechanism": "fixed_discount", "amount": off.to_string() }),
+        };
+        fields["text"] = json!(self.text);
+        fields["until"] = json!(self.months.map(end).transpose()?);
+        Ok(clause_of(&self.id, effective, fields))
+    }
+}
+
+/// Builds a clause from JSON, so that its other fields get the same defaults as in a file.
+fn clause_of(id: &str, effective: CycleId, mut fields: Value) -> ClauseDocument {
+    fields["id"] = json!(id);
+    fields["effective"] = json!(effective);
+    serde_json::from_slice(fields.to_string().as_bytes()).expect("the fields are those of the mechanism")
+}
+
+fn grant(document: &mut ContractDocument, clause: ClauseDocument) {
+    document.grants.clauses.push(clause.id().to_owned());
+    document.clauses.push(clause);
+}
+
+fn has_clause(clauses: &[Clause], id: &str) -> bool {
+    clauses.iter().any(|own| own.id.as_str() == id)
+}
+
+/// The prepayment that a request means. A new one is opened only if none is in force, so a typo cannot open a second.
+fn choose_prepayment(named: Option<&str>, clauses: &[Clause], current: CycleId) -> Result<String, Refusal> {
+    let is_usable = |own: &&Clause| matches!(own.mechanism, Mechanism::Prepayment(_)) && own.is_in_force(current);
+    let usable: Vec<&str> = clauses.iter().filter(is_usable).map(|own| own.id.as_str()).collect();
+    let new = named.unwrap_or(DEFAULT_PREPAYMENT);
+    let detail = match (named, &usable[..]) {
+        (None, [only]) => return Ok((*only).to_owned()),
+        (Some(id), _) if usable.contains(&id) => return Ok(id.to_owned()),
+        (_, []) if !has_clause(clauses, new) => return Ok(new.to_owned()),
+        (_, []) => format!("clause {new} is not a prepayment that applies in {current}; set `prepayment` to a new id"),
+        _ => format!("set `prepayment` to one of the customer's prepayments: {:.400}", usable.join(", ")),
+    };
+    Err(Refusal::new(Reason::InvalidValue, detail))
+}
+
+fn open_prepayment(document: &mut ContractDocument, clauses: &[Clause], id: &str, current: CycleId) {
+    if !has_clause(clauses, id) {
+        grant(document, clause_of(id, current, json!({ "mechanism": "prepayment", "amount": "0", "purchase": true })));
+    }
+}
+
+/// A prepayment that a file defines takes its rule from that file, which would undo a call when it is applied again.
+fn set_rule(document: &mut ContractDocument, id: &str, rule: Option<AutoTopUpDocument>) -> Result<(), Refusal> {
+    let is_granted = document.granted(id).is_some();
+    let Some(ClauseDocument::Prepayment(own)) = document.clauses.iter_mut().find(|own| is_granted && own.id() == id)
+    else {
+        let detail =
+            format!("prepayment {id} is defined in a contract document; set or remove its `auto_top_up` there");
+        return Err(Refusal::new(Reason::InvalidValue, detail));
+    };
+    own.auto_top_up = rule;
+    Ok(())
+}
+
+fn other_terms(id: &str) -> Refusal {
+    let detail = format!("the customer's contract already has {id}, with other terms; use a different id");
+    Refusal::new(Reason::VersionConflict, detail)
+}

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 18] = [
     "bills.proto",
     "invoices.proto",
     "numbers.proto",
+    "offboarding.proto",
     "summaries.proto",
     "catalogue.proto",
     "documents.proto",

@@ -8,6 +8,7 @@ mod calls;
 mod events;
 mod invoices;
 mod numbers;
+mod offboarding;
 mod payments;
 mod profiles;
 mod reports;

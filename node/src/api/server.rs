@@ -22,6 +22,7 @@ use super::admin::health;
 use super::admin::internal;
 use super::customers::documents;
 use super::customers::grants;
+use super::customers::offboarding;
 use super::customers::profiles;
 use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
@@ -161,6 +162,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::bills::service(bills::BillsService(context.clone())),
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::numbers::service(numbers::NumbersService(context.clone())),
+        rpc::offboarding::service(offboarding::OffboardingService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 40] = [
+const TABLE: [(&str, Confinement, &str); 41] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -44,6 +44,7 @@ const TABLE: [(&str, Confinement, &str); 40] = [
     ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Invoices.RefundLine Invoices.Void Invoices.Create Invoices.DismissUnpriced"),
     ("RBA", Closed, "Invoices.ListUnpriced"),
+    ("B", ByCustomer, "Offboarding.End Offboarding.Delete Offboarding.Erase"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (
         "B",

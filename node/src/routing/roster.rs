@@ -209,7 +209,7 @@ fn stage_of(cycles: &Cycles, cycle: CycleId) -> CycleStage {
         Some(Phase::Issued { bills, .. }) => CycleStage::Issued(bills.len() as u64),
         Some(Phase::Closing) => CycleStage::Cut,
         None if cycles.is_stored(cycle) => CycleStage::Issued(0),
-        None if cycle < cycles.first => CycleStage::None,
+        None if cycle < cycles.first || cycles.is_after_end(cycle) => CycleStage::None,
         None => CycleStage::Open,
     }
 }
@@ -239,7 +239,9 @@ fn part(
             found.into_iter().filter_map(find).collect()
         }
         Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().filter_map(find).collect(),
-        None if asked.counts_plain => view.exceptions().collect(),
+        None if asked.counts_plain => {
+            view.exceptions().filter(|root| asked.cycle.is_none_or(|cycle| !root.is_after_end(cycle))).collect()
+        }
         None => view.roots().filter_map(|(_, name)| find(name)).collect(),
     };
     let rows: Vec<Row> =

@@ -138,6 +138,22 @@ pub struct CyclesDocument {
     /// file, so nodes do not need a time zone database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<ZoneOffsetDocument>,
+    /// The customer's first day without service, such as `2026-12-11`. For an existing customer, only `customers end`
+    /// changes this date, and a document that omits it keeps it. Default: no end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_on: Option<Timestamp>,
+}
+
+/// Checks that an end date is a whole day that leaves the customer at least one day of its first cycle.
+pub(crate) fn check_end_date(calendar: &Calendar, first: CycleId, ends_on: Timestamp) -> Result<(), String> {
+    ends_on.check_range("end date").map_err(|error| error.to_string())?;
+    if ends_on.0 % DAY != 0 {
+        return Err(format!("the end date {ends_on} has a time of day"));
+    }
+    if ends_on <= calendar.start(first) {
+        return Err(format!("the end date {} is not after the start of the first cycle, {first}", ends_on.date()));
+    }
+    Ok(())
 }
 
 impl CyclesDocument {
@@ -285,6 +301,11 @@ impl HierarchyDocument {
         self.check_lists(&top, &mut problems);
         self.check_accounts(&top.key("accounts"), &mut problems);
         self.check_interim(&top.key("cycles").key("interim"), &mut problems);
+        if let Some(day) = self.cycles.ends_on
+            && let Err(why) = check_end_date(&self.cycles.calendar().unwrap_or_default(), self.cycles.first, day)
+        {
+            problems.error(&top.key("cycles").key("ends_on"), why, "give a date such as 2026-12-11, or remove the key");
+        }
         if let Err(why) = self.cycles.calendar() {
             problems.error(
                 &top.key("cycles"),

@@ -3,6 +3,7 @@
 
 pub mod directory;
 pub mod document;
+pub mod end_date;
 pub mod excerpt;
 pub mod parts;
 mod single;

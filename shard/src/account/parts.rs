@@ -4,7 +4,7 @@ use super::document::{Close, Grace, Interim};
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName};
-use crate::base::time::{CycleId, Period};
+use crate::base::time::{CycleId, Period, Timestamp};
 
 /// A hierarchy taken apart, for durable bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,7 @@ pub struct Parts {
     pub grace: Grace,
     pub interim: Interim,
     pub calendar: Calendar,
+    pub ends_on: Option<Timestamp>,
     pub payers: Vec<AccountId>,
     pub groups: Vec<GroupName>,
     pub accounts: Vec<AccountParts>,
@@ -59,6 +60,7 @@ impl Hierarchy {
             grace: self.grace,
             interim: self.interim.clone(),
             calendar: self.calendar.clone(),
+            ends_on: self.ends_on,
             payers: self.payers.clone(),
             groups: self.groups.clone(),
             accounts: self.accounts.iter().map(account).collect(),
@@ -93,6 +95,7 @@ impl Hierarchy {
             grace: parts.grace,
             interim: parts.interim,
             calendar: parts.calendar,
+            ends_on: parts.ends_on,
             payers: parts.payers,
             groups: parts.groups,
             accounts,

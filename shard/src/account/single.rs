@@ -25,6 +25,7 @@ impl Hierarchy {
             grace,
             interim: Interim::default(),
             calendar: Calendar::default(),
+            ends_on: None,
             payers: vec![root.clone()],
             groups: Vec::new(),
             accounts: vec![Account { id: root.clone(), periods: None, terms }],

@@ -91,6 +91,7 @@ impl Hierarchy {
         open: CycleId,
     ) -> Result<(), Refusal> {
         let root = &self.root;
+        self.check_before_end("the move", self.calendar.local(at))?;
         let since = self.calendar.cycle_at(at);
         if since < self.first {
             let detail = format!(

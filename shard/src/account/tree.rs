@@ -21,6 +21,8 @@ pub struct Hierarchy {
     pub grace: Grace,
     pub interim: Interim,
     pub calendar: Calendar,
+    /// The first day without service, in local time.
+    pub ends_on: Option<Timestamp>,
     /// In the order in which they were added: terms point into it, so nothing is ever removed.
     pub(super) payers: Vec<AccountId>,
     /// As `payers`.
@@ -115,6 +117,7 @@ impl Hierarchy {
             grace: document.cycles.grace,
             interim: document.cycles.interim.clone(),
             calendar: document.cycles.calendar().unwrap_or_default(),
+            ends_on: document.cycles.ends_on,
             payers: document.payers(),
             groups: document.groups.clone(),
             accounts: Vec::new(),
@@ -132,6 +135,7 @@ impl Hierarchy {
     /// partial document amends an [`Hierarchy::excerpt`].
     pub fn amend(&self, document: &HierarchyDocument, counted: &CountedUsage<'_>) -> Result<Hierarchy, Refusal> {
         self.check_fixed(document, counted.running)?;
+        self.check_same_end(&document.cycles)?;
         let mut next = self.clone();
         next.calendar = document.cycles.calendar().unwrap_or_default();
         (next.close, next.grace) = (document.cycles.close, document.cycles.grace);
@@ -377,6 +381,7 @@ impl Hierarchy {
             grace: self.grace,
             interim: Interim::default(),
             calendar: self.calendar.clone(),
+            ends_on: self.ends_on,
         }
     }
 
@@ -440,6 +445,7 @@ impl Hierarchy {
                 day: Some(self.calendar.day()).filter(|day| *day > 1),
                 zone: self.calendar.zone().map(str::to_owned),
                 offsets: self.calendar.listed().to_vec(),
+                ends_on: self.ends_on,
             },
         }
     }

@@ -60,6 +60,11 @@ impl FoldInput<'_> {
         self.hierarchy.calendar.period(self.cycle)
     }
 
+    /// Whether the contract or the customer ends with this cycle, which then settles fees and contract years.
+    pub fn is_last_cycle(&self, contract: Option<&Contract>) -> bool {
+        contract.is_some_and(|own| own.until == Some(self.cycle.next())) || self.hierarchy.end_in(self.cycle).is_some()
+    }
+
     /// [`FoldInput::until`] in local time.
     pub fn local_until(&self) -> Timestamp {
         self.hierarchy.calendar.local(self.until)

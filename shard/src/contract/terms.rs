@@ -22,7 +22,7 @@ use super::usage_commitment::UsageCommitment;
 use super::volume::Volume;
 use super::waiver::Waiver;
 use super::year::Yearly;
-use crate::account::tree::Account;
+use crate::account::tree::{Account, Hierarchy};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, GroupName};
 use crate::base::money::Money;
@@ -276,6 +276,21 @@ impl Contract {
         let Some(periods) = account.periods() else { return Vec::from_iter(own) };
         let member = |own: &Period| Span { from: own.from, to: Some(own.until).filter(|until| until.0 < i64::MAX) };
         periods.iter().filter_map(|period| own?.and(&member(period).written(calendar))).collect()
+    }
+
+    /// The spans with which a cycle is rated. In the customer's last cycle they stop at its end date.
+    pub fn spans_in(
+        &self,
+        subscription: &Subscription,
+        account: &Account,
+        hierarchy: &Hierarchy,
+        cycle: CycleId,
+    ) -> Vec<Span> {
+        let spans = self.spans_of(subscription, account, &hierarchy.calendar);
+        match hierarchy.end_in(cycle) {
+            None => spans,
+            to => spans.iter().filter_map(|span| span.and(&Span { to, ..Span::ALWAYS })).collect(),
+        }
     }
 
     /// Whether something of it may be billed as soon as it is bought.

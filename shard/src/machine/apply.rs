@@ -119,6 +119,7 @@ impl State {
                 }
                 Ok(done)
             }
+            Command::Offboard(request) => self.offboard(request, effects),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::UpdateProfile { root, change } => self.update_profile(root, change),
             Command::ActivateCatalogue { name, version, hash, effective } => {
@@ -236,6 +237,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::HandOverLevels { root, .. } => {
             vec![root.clone()]
         }
+        Command::Offboard(request) => vec![request.root.clone()],
         Command::Books(command) => command.root().cloned().into_iter().collect(),
         Command::Billed { roots, .. } => roots.iter().map(|billed| billed.root.clone()).collect(),
         Command::TransferAccount { step, transfer } => match step {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::numbering::register::Reservations;
+use super::offboarding::request::OffboardingRequest;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot};
@@ -52,6 +53,8 @@ pub enum Command {
     Enrol(Enrolment),
     /// Changes some fields of a customer's profile.
     UpdateProfile { root: AccountId, change: Box<ProfileChange> },
+    /// Ends, deletes or erases a customer.
+    Offboard(OffboardingRequest),
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,
     /// nothing that would change that happens until it does, until the same is no longer held, or for a day.
     HoldCatalogue {

@@ -27,6 +27,7 @@ pub mod digest;
 pub mod halted;
 pub mod limits;
 pub mod numbering;
+pub mod offboarding;
 pub mod query;
 pub mod simulate;
 pub mod state;

@@ -441,6 +441,7 @@ impl View {
     pub fn fold_source(&self, root: &AccountId, cycle: CycleId, blobs: &dyn Blobs) -> Result<FoldSource, NoSource> {
         let slot = self.slot_of_root(root)?;
         let row = &*self.root_row(root)?;
+        row.cycles.check_not_after_end(cycle)?;
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let (detail, reason) = match status {

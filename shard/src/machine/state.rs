@@ -325,7 +325,7 @@ impl LiveSlot {
     pub fn new(data: SlotData) -> LiveSlot {
         let series_index = data.series.build_index();
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
-        let opens = data.roots.iter().map(|root| root.open_ordinal()).collect();
+        let opens = (0..data.roots.len() as u32).map(|number| data.roots[number].open_ordinal()).collect();
         let due = Timetable::new(&data.roots);
         LiveSlot { data, series_index, deduplication_index, opens, due, writes: 0, frozen: None }
     }
@@ -342,6 +342,9 @@ impl LiveSlot {
         if let Some(plain) = self.data.roots[number].plain() {
             let name = plain.name.clone();
             self.data.directory.put(&name, &name, &[ALWAYS]).expect("nobody else has a plain customer's account");
+            self.due.changed(number);
+        } else if self.data.roots.row(number).cycles.has_ended() {
+            // No further close makes the scheduler notice its late usage.
             self.due.changed(number);
         }
         self.data.roots.row_mut(number)

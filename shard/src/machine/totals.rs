@@ -32,7 +32,7 @@ impl State {
             totals.ids_disk_bytes += run.bytes();
         }
         for slot in self.slots.iter().flatten().map(|live| &live.data) {
-            totals.hierarchies += slot.roots.len() as u64;
+            totals.hierarchies += slot.roots.by_name().len() as u64;
             totals.plain += slot.roots.cohorts().map(|(_, size)| u64::from(size)).sum::<u64>();
             if !slot.series.rows.is_empty() {
                 totals.counters += slot.series.rows.len() as u64;

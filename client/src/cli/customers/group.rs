@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{accounts_import, accounts_move, grants, profiles};
+use super::{accounts_import, accounts_move, grants, offboarding, profiles};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
@@ -14,6 +14,8 @@ pub enum CustomersCommand {
     Profile(Box<profiles::ProfileCommand>),
     #[command(flatten)]
     Grant(grants::GrantCommand),
+    #[command(flatten)]
+    Offboarding(offboarding::OffboardingCommand),
     /// Create customers in bulk from a CSV or JSON Lines file
     Import(accounts_import::CustomerImportArguments),
     /// Move an account to another customer, like 'accounts move'
@@ -25,6 +27,7 @@ pub async fn run(command: CustomersCommand, globals: &Globals, out: &Out) -> Res
     match command {
         CustomersCommand::Profile(command) => profiles::run(*command, globals, out).await,
         CustomersCommand::Grant(command) => grants::run(command, globals, out).await,
+        CustomersCommand::Offboarding(command) => offboarding::run(command, globals, out).await,
         CustomersCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
         CustomersCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
     }

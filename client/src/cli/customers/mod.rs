@@ -11,6 +11,7 @@ pub mod documents;
 mod grants;
 pub(super) mod group;
 pub mod import;
+mod offboarding;
 mod profiles;
 pub mod schema;
 pub mod subscriptions;

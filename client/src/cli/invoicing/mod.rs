@@ -13,7 +13,7 @@ mod on_demand;
 mod payer;
 pub mod printed;
 pub mod simulate;
-mod summary;
+pub(super) mod summary;
 mod total_effect;
 mod unpriced;
 pub mod verify;

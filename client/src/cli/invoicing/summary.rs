@@ -8,7 +8,7 @@ use crate::cli::output::Out;
 use crate::proto;
 
 #[derive(Serialize)]
-pub(super) struct SummaryRow {
+pub(in crate::cli) struct SummaryRow {
     number: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     invoice_number: String,
@@ -43,7 +43,7 @@ pub(in crate::cli) fn summary(bill: &proto::BillSummary) -> SummaryRow {
     }
 }
 
-pub(super) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
+pub(in crate::cli) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
     let has_invoice_numbers = bills.iter().any(|bill| !bill.invoice_number.is_empty());
     let rows = bills.iter().map(|bill| {
         let row = summary(bill);

@@ -72,6 +72,19 @@ impl AccessService {
         self.live(is_link).await
     }
 
+    /// Revokes a customer's links, and returns them.
+    pub(in crate::api) async fn revoke_links_of(
+        &self,
+        caller: &Caller,
+        customer: &str,
+    ) -> Result<Vec<Token>, ApiError> {
+        let mut tokens = self.links(caller).await?;
+        tokens.retain(|link| is_for(link, customer));
+        audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
+            .await?;
+        Ok(tokens)
+    }
+
     /// Makes a token of this name and grant that lasts so many nanoseconds. With an overlap it succeeds others.
     async fn add(
         &self,
@@ -154,10 +167,7 @@ impl Access for AccessService {
 
     async fn revoke_links(&self, request: Request<RevokeLinksRequest>) -> Result<Response<TokensReply>, Status> {
         let (caller, RevokeLinksRequest { customer }) = caller::split(request)?;
-        let mut tokens = self.links(&caller).await?;
-        tokens.retain(|link| is_for(link, &customer));
-        audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
-            .await?;
+        let tokens = self.revoke_links_of(&caller, &customer).await?;
         Ok(Response::new(TokensReply { tokens }))
     }
 
@@ -229,8 +239,8 @@ impl Access for AccessService {
     }
 }
 
-fn is_for(link: &Token, customer: &String) -> bool {
-    link.grant.as_ref().is_some_and(|own| own.customers.contains(customer))
+fn is_for(link: &Token, customer: &str) -> bool {
+    link.grant.as_ref().is_some_and(|own| own.customers.iter().any(|name| name == customer))
 }
 
 fn is_link(grant: &Grant) -> bool {

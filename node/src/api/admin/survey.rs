@@ -85,7 +85,9 @@ impl Survey {
     fn add(&mut self, view: &View, data: &SlotData, now: Timestamp, catalogues: &Catalogues) {
         let cohorts =
             data.roots.cohorts().map(|(own, size)| (own.until, own.until.end(), own.cut.is_some(), own.grace, size));
-        let exceptions = data.roots.exceptions().map(|(_, row)| {
+        let active =
+            data.roots.exceptions().filter(|(_, row)| !row.cycles.has_ended() || row.cycles.closing().is_some());
+        let exceptions = active.map(|(_, row)| {
             let closing = row.cycles.closing();
             let cycle = closing.unwrap_or(row.cycles.open);
             (cycle, row.cycles.end(cycle), closing.is_some(), row.hierarchy.grace, 1)

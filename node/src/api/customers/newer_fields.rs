@@ -12,6 +12,7 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""grants":{"#, "grants"),
     (r#""auto_top_up":{"#, "auto_top_up"),
     (r#""treatment":"#, "treatment"),
+    (r#""ends_on":""#, "cycles.ends_on"),
     (r#","reason":"#, "reason"),
     (r#""numbering":{"#, "issuer.numbering"),
     (r#""e_invoice":true"#, "e_invoice"),

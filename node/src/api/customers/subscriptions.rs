@@ -228,15 +228,25 @@ fn preview(
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {
     let rows = contract.plans().flat_map(|(own, plan)| {
-        timeline(plan, &own.span, catalogue, &hierarchy.calendar).into_iter().map(|phase| SubscriptionPhase {
-            id: own.id.to_string(),
-            account: own.who.account().to_string(),
-            plan: phase.plan.name.to_string(),
-            version: phase.plan.effective.date().to_string(),
-            seats: phase.seats.to_string(),
-            status: phase.status.name().to_owned(),
-            from: phase.span.from.date().to_string(),
-            to: phase.span.to.map(|to| to.date().to_string()).unwrap_or_default(),
+        let phases = timeline(plan, &own.span, catalogue, &hierarchy.calendar).into_iter();
+        phases.filter(|phase| hierarchy.ends_on.is_none_or(|end| phase.span.from < end)).map(|phase| {
+            SubscriptionPhase {
+                id: own.id.to_string(),
+                account: own.who.account().to_string(),
+                plan: phase.plan.name.to_string(),
+                version: phase.plan.effective.date().to_string(),
+                seats: phase.seats.to_string(),
+                status: phase.status.name().to_owned(),
+                from: phase.span.from.date().to_string(),
+                to: phase
+                    .span
+                    .to
+                    .into_iter()
+                    .chain(hierarchy.ends_on)
+                    .min()
+                    .map(|to| to.date().to_string())
+                    .unwrap_or_default(),
+            }
         })
     });
     rows.collect()

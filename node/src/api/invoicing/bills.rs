@@ -58,7 +58,7 @@ impl BillsService {
 }
 
 /// When a call must be answered: the caller's own deadline less the way back, or the longest wait.
-pub(super) fn deadline_of(metadata: &MetadataMap) -> Instant {
+pub(in crate::api) fn deadline_of(metadata: &MetadataMap) -> Instant {
     let stated = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(timeout_in);
     let wait = stated.map_or(CLOSE_WAIT, |stated| stated.saturating_sub(ANSWER_TIME).min(CLOSE_WAIT));
     Instant::now() + wait
@@ -259,7 +259,7 @@ fn nothing_issued(view: &View, root: &AccountId, cycle: Option<CycleId>, number:
     };
     let why = match view.cycle_status(root, cycle) {
         Err(refusal) => return refusal,
-        Ok(cycle::Status::Never) => "the customer started after this cycle",
+        Ok(cycle::Status::Never) => "the customer started after this cycle, or ended before it",
         Ok(cycle::Status::Closing) => "the cycle's bills are still being computed; try again",
         Ok(cycle::Status::Issued) => "list the customer's bills to see which exist",
         Ok(_) => "the cycle is not closed; request an estimate, or close the cycle first",

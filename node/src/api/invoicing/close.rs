@@ -31,7 +31,7 @@ use crate::routing::shard_client::{self, Freshness};
 use crate::tables::numbering::PAUSED;
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+pub(in crate::api) const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How often a refund checks whether its shard has switched to a newer machine version.
 const UPGRADE_INTERVAL: Duration = Duration::from_millis(100);
@@ -98,7 +98,7 @@ pub async fn refund(
 
 /// Reads a customer. Right after an upgrade its shard is about to switch to newer rules, and a credit note cannot be
 /// corrected, so the read waits for that.
-pub(super) async fn read_upgraded(
+pub(in crate::api) async fn read_upgraded(
     context: &Arc<Context>,
     root: &AccountId,
     deadline: Instant,

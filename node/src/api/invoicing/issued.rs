@@ -204,7 +204,7 @@ async fn source_of(
 ) -> Result<Source, ApiError> {
     let cycle = match cycle {
         Some(cycle) => cycle,
-        None => read.view.cycles(root)?.open,
+        None => read.view.cycles(root)?.default_cycle(),
     };
     Ok(billing::source(context, &read.view, root, cycle, FoldScope::Now).await?)
 }

@@ -3,7 +3,7 @@
 mod allowance;
 mod bill_run;
 pub mod bills;
-mod close;
+pub(super) mod close;
 mod explain;
 pub(super) mod invoices;
 pub mod issued;

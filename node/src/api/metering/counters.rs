@@ -41,7 +41,7 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let cycle = match wire::cycle_in(&request.cycle)? {
         Some(cycle) => cycle,
-        None => read.view.cycles(&root)?.open,
+        None => read.view.cycles(&root)?.default_cycle(),
     };
     let (view, account, hierarchy) = (read.view.clone(), request.account, read.view.hierarchy(&root)?);
     let (counters, next_page_token) = with_lines(context, &read.view, root.clone(), cycle, move |lines| {

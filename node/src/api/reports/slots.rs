@@ -106,7 +106,10 @@ impl SlotScan {
     /// Where a customer's cycle stands, as lists of customers report it.
     pub fn state(&self, root: &Root, cycle: CycleId) -> CycleState {
         let (open, first) = (root.open(), root.first());
-        if cycle < first || cycle.ordinal() > newest_counting(open, self.now.cycle().ordinal()) {
+        if cycle < first
+            || root.is_after_end(cycle)
+            || cycle.ordinal() > newest_counting(open, self.now.cycle().ordinal())
+        {
             return CycleState::Absent;
         }
         if cycle < open {

@@ -20,7 +20,7 @@ pub(in crate::billing) fn year_of_fold(input: &FoldInput<'_>) -> PoolYear {
     // A billing group's terms begin one with each cycle, and end none.
     let Some(starts) = starts else { return PoolYear { begins: input.cycle, settles: false } };
     let begins = year_of(starts, input.cycle).unwrap_or(input.cycle);
-    let is_last = contract.is_some_and(|contract| contract.until == Some(input.cycle.next()));
+    let is_last = input.is_last_cycle(contract);
     PoolYear { begins, settles: !input.interim && (is_last || ends_year(begins, input.cycle)) }
 }
 

@@ -374,7 +374,7 @@ impl<'a> Terms<'a> {
 
         // What settles the year, or a part of it that ends before its time: this bill, or a later one that did so
         // before this correction came.
-        let ends = [clause.until, self.contract.until].contains(&Some(self.cycle.next()));
+        let ends = clause.until == Some(self.cycle.next()) || self.input.is_last_cycle(Some(self.contract));
         let is_cut_short = ends && !year.closes;
         if is_cut_short {
             year = commitment.cut_short(year, self.cycle).ok_or_else(overflow)?;

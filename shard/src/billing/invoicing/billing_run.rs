@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::cycle::{
-    BillHash, BillingRun, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Posting, Step, check_bills, post,
+    BillHash, BillingRun, CutCycle, Cycles, IssuedBill, OffCycleBills, Phase, Posting, Step, check_bills, post,
 };
 use super::kind::Cause;
 use crate::base::hash::Hash;
@@ -48,6 +48,7 @@ impl Cycles {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
         let cycle = run.cycle;
         self.check_in_memory(cycle)?;
+        self.check_not_after_end(cycle)?;
 
         // A repeated request gets its first answer; any other waits for the run in progress.
         if let Some(running) = &self.run {
@@ -136,7 +137,7 @@ impl Cycles {
             Cause::Asked if self.find(cycle).is_some_and(|cut| *cut.inputs != run.inputs) => Ok(()),
             Cause::Asked | Cause::Late => {
                 let late = self.late.get(&cycle).copied().unwrap_or_default();
-                if late.records == 0 || !(run.cause == Cause::Asked || late.due) {
+                if late.records == 0 || !(run.cause == Cause::Asked || self.is_correction_due(cycle, run.at)) {
                     let detail = format!(
                         "cycle {cycle} is closed and has no late usage due for billing; there is nothing to bill"
                     );
@@ -188,11 +189,14 @@ impl Cycles {
         if let Some(last) = last.filter(|last| plan.shortfalls && self.schedule.shortfall < Some(*last)) {
             return Some((last, Cause::Shortfall));
         }
-        let is_due = |(cycle, late): &(&CycleId, &Late)| late.due && **cycle < self.open && can_be_billed(cycle);
-        if let Some((cycle, _)) = self.late.iter().find(is_due) {
+        let is_due =
+            |cycle: &&CycleId| self.is_correction_due(**cycle, stamp) && **cycle < self.open && can_be_billed(cycle);
+        if let Some(cycle) = self.late.keys().find(is_due) {
             return Some((*cycle, Cause::Late));
         }
-        if !can_be_billed(&self.open) {
+        // From the end date on, the remaining closes bill everything.
+        let is_ending = self.ends_on.is_some_and(|day| day <= self.calendar.local(stamp));
+        if !can_be_billed(&self.open) || is_ending || self.has_ended() {
             return None;
         }
         let is_over = stamp >= self.end(self.open);

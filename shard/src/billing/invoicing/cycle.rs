@@ -57,7 +57,7 @@ pub struct IssuedBill {
 /// Where a cycle stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// Before the hierarchy's first cycle.
+    /// Before the hierarchy's first cycle, or after its last.
     Never,
     /// Later than the two that count.
     Ahead,
@@ -218,6 +218,8 @@ pub struct Chain {
 pub struct Cycles {
     /// Its hierarchy's, which stores it.
     pub calendar: Calendar,
+    /// The customer's end date, which the hierarchy stores too.
+    pub ends_on: Option<Timestamp>,
     pub first: CycleId,
     /// The oldest cycle that is not cut. It and the next count.
     pub open: CycleId,
@@ -262,6 +264,7 @@ impl Cycles {
     pub fn new(first: CycleId) -> Cycles {
         Cycles {
             calendar: Calendar::default(),
+            ends_on: None,
             first,
             open: first,
             carried: None,
@@ -327,7 +330,7 @@ impl Cycles {
 
     /// Where a cycle stands at a stamp.
     pub fn status(&self, cycle: CycleId, stamp: Timestamp) -> Status {
-        if cycle < self.first {
+        if cycle < self.first || self.is_after_end(cycle) {
             return Status::Never;
         }
         match self.find(cycle).map(|cut| &cut.phase) {
@@ -343,7 +346,7 @@ impl Cycles {
     /// Ordinal of the newest cycle that counts while `running` does: the one after it or after the oldest open one,
     /// within what is kept in memory. So usage of today counts, however many older months wait for their close.
     pub fn newest(&self, running: u32) -> u32 {
-        newest_counting(self.open, running)
+        newest_counting(self.open, running).min(self.last().map_or(u32::MAX, CycleId::ordinal))
     }
 
     /// The cycles that count at a stamp, oldest first.
@@ -362,15 +365,6 @@ impl Cycles {
     fn find_mut(&mut self, cycle: CycleId) -> Option<&mut CutCycle> {
         let index = cycle.ordinal().checked_sub(self.oldest_in_memory().ordinal())?;
         self.cut.get_mut(index as usize)
-    }
-
-    /// When the open cycle may be cut without being asked by hand.
-    pub fn due_at(&self, close: Close, grace: Grace) -> Option<Timestamp> {
-        match close {
-            Close::Manual => None,
-            Close::Automatic if self.open == CycleId::LAST => None,
-            Close::Automatic => Some(Timestamp(self.end(self.open).0.saturating_add(grace.nanoseconds()))),
-        }
     }
 
     /// The cycle whose bills are being computed: the latest that was cut, or none.
@@ -433,7 +427,8 @@ impl Cycles {
         if self.is_stored(cycle) {
             return refuse(Reason::CycleClosed, format!("cycle {cycle} is already closed; list its bills"));
         }
-        if asked.stamp < self.end(cycle) {
+        self.check_not_after_end(cycle)?;
+        if asked.stamp < self.earliest_cut(cycle) {
             let detail = format!(
                 "cycle {cycle} runs until {}, and the current time is {}; close the cycle after it ends",
                 self.end(cycle),

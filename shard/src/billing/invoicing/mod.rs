@@ -3,6 +3,7 @@
 mod bill_lists;
 pub mod billing_run;
 pub mod choose;
+mod cutoff;
 pub mod cycle;
 pub mod difference;
 pub mod history;

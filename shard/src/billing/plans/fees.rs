@@ -51,12 +51,12 @@ fn due(
     own: &ScheduledFee,
     entry: &Account,
 ) -> Option<Vec<FeePart>> {
-    let mut spans = contract.spans_of(subscription, entry, &input.hierarchy.calendar);
+    let mut spans = contract.spans_in(subscription, entry, input.hierarchy, input.cycle);
     if own.fee.period == FeePeriod::Once {
         spans.truncate(1);
     }
     let mut parts = Vec::new();
-    let (cycle, by, is_last) = (input.period(), input.local_until(), contract.until == Some(input.cycle.next()));
+    let (cycle, by, is_last) = (input.period(), input.local_until(), input.is_last_cycle(Some(contract)));
     for span in spans {
         parts.extend(own.fee.due_in(&cycle, own.quantity, &subscription.schedule(own, span), by, is_last)?);
     }
@@ -127,7 +127,7 @@ pub(in crate::billing) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a C
             let times: Vec<Timestamp> = parts.iter().map(|part| days.time_of(part, &parts)).collect();
             (own.fee.sku, ChargeReason::Fee, parts, times)
         } else {
-            let spans = contract.spans_of(subscription, taker.entry, calendar);
+            let spans = contract.spans_in(subscription, taker.entry, input.hierarchy, input.cycle);
             let last = spans.iter().rev().find_map(|span| span.part_of(&cycle));
             let Some((sku, last)) = subscription.sku(catalogue).zip(last) else { continue };
             (sku, ChargeReason::Subscribed, Vec::new(), vec![Timestamp(last.until.0 - 1)])
@@ -178,7 +178,7 @@ pub(in crate::billing) fn spans(
     for subscription in &contract.subscriptions {
         let Some(sku) = subscription.sku(catalogue).filter(|sku| prorates(*sku)) else { continue };
         let Some(taker) = taker(input, subscription) else { continue };
-        let spans = contract.spans_of(subscription, taker.entry, &input.hierarchy.calendar);
+        let spans = contract.spans_in(subscription, taker.entry, input.hierarchy, input.cycle);
         known.entry((sku, &taker.entry.id, taker.group)).or_default().extend(spans);
     }
     let subscribed = used.iter().enumerate().filter(|(_, used)| used.reason == ChargeReason::Subscribed);

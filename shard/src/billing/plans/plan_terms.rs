@@ -73,7 +73,7 @@ pub fn expand(
         expanded.subscriptions.extend(fees);
 
         // Prices, allowances and discounts hold while the subscriber belongs to the customer.
-        let mut phases = in_force(phases, &contract.spans_of(own, account, calendar), &period);
+        let mut phases = in_force(phases, &contract.spans_in(own, account, hierarchy, cycle), &period);
         own_discounts.add_days(&phases);
         for phase in phases.iter_mut().filter(|phase| phase.status == PhaseStatus::Trial) {
             phase.plan = phase.plan.trial.as_deref().unwrap_or(phase.plan);

@@ -236,7 +236,8 @@ fn net_corrections(counters: &mut [Counter<'_>]) {
 /// When a level counts: while its account belongs to the hierarchy, and up to when the bill is made.
 fn active(input: &FoldInput<'_>, periods: Option<&[Period]>) -> Vec<ActivePeriod> {
     let (cycle, calendar) = (input.period(), &input.hierarchy.calendar);
-    let whole = Period { until: input.local_until().min(cycle.until), ..cycle };
+    let end = input.hierarchy.end_in(input.cycle).unwrap_or(cycle.until);
+    let whole = Period { until: input.local_until().min(end), ..cycle };
     let inside = |own: &Period| {
         let (since, until) = (calendar.local(own.from), calendar.local(own.until));
         ActivePeriod { period: Period { from: since.max(whole.from), until: until.min(whole.until) }, since }

@@ -13,7 +13,7 @@ pub type PayerKey = (u32, AccountId);
 /// A block with more bytes is cut in two, unless they are one payer's. A change moves a half of them on average.
 const BLOCK_BYTES: usize = 4 << 10;
 
-/// Payers by key. None is ever removed.
+/// Payers by key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PayerTable {
     /// Each with its first key, so that a search enters one block only.
@@ -68,6 +68,21 @@ impl PayerTable {
             } else {
                 at += 1;
             }
+        }
+    }
+
+    /// Removes a payer, if it is there.
+    pub fn remove(&mut self, key: &PayerKey) {
+        let at = self.block_of(|own| own <= key);
+        let blocks = Arc::make_mut(&mut self.blocks);
+        let Some((_, block)) = blocks.get(at) else { return };
+        let mut rest = Block::default();
+        for (own, payer) in (0..block.rows.len()).map(|row| block.payer(row)).filter(|(own, _)| *own != key) {
+            rest.put(own.clone(), payer.0);
+        }
+        match rest.rows.first() {
+            Some((first, _)) => blocks[at] = (first.clone(), Arc::new(rest)),
+            None => drop(blocks.remove(at)),
         }
     }
 
@@ -128,6 +143,10 @@ mod tests {
             let bytes = vec![step as u8; size];
             table.insert(key(drawn), PackedPayer(&bytes));
             tree.insert(key(drawn), bytes);
+            if step % 3 == 0 {
+                table.remove(&key(drawn >> 16));
+                tree.remove(&key(drawn >> 16));
+            }
             assert_eq!(table.get(&key(step)).map(|own| own.0), tree.get(&key(step)).map(Vec::as_slice));
             copies.extend((step % 1_000 == 0).then(|| (table.clone(), tree.clone())));
         }

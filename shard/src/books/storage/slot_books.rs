@@ -21,7 +21,7 @@ use crate::books::ledger::MEMORY_DAYS;
 use crate::books::notify::event::{Event, EventKind};
 use crate::books::notify::feed::{Feed, FeedEntry};
 use crate::books::notify::watch::{Watch, WatchRule};
-use crate::books::payer::{PackedPayer, Queue, QueueTimes};
+use crate::books::payer::{PackedPayer, Payer, Queue, QueueTimes};
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, invalid};
 
 /// Rows of one part of a snapshot.
@@ -141,6 +141,16 @@ impl SlotBooks {
             self.earliest[queue as usize] = earliest;
         }
         self.payers.insert(key, payer);
+    }
+
+    /// Removes the payers and alert rules of a deleted customer.
+    pub fn remove_customer(&mut self, root: u32) {
+        for key in Vec::from_iter(self.payers_of(root).map(|(key, _)| key.clone())) {
+            // An empty payer leaves all queues.
+            self.put_payer(key.clone(), PackedPayer(&Payer::default().pack()));
+            self.payers.remove(&key);
+        }
+        self.put_watches(root, Vec::new());
     }
 
     /// The pages of its feed and of its payments, each with the cycle under which it is kept.

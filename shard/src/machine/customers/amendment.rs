@@ -349,6 +349,7 @@ fn check_day(
     effective: CycleId,
     until: Option<CycleId>,
 ) -> Result<(), Refusal> {
+    row.hierarchy.check_before_end("the change", day)?;
     let calendar = &row.hierarchy.calendar;
     if calendar.cycle_of(day) < effective {
         let (day, earliest) = (day.date(), calendar.start(effective).date());

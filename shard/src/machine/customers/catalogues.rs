@@ -166,9 +166,11 @@ impl State {
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
 
-        // The version must not change the prices of a closed cycle.
-        let closed = self.customers(name, version).filter(|row| version.effective < row.open());
-        let closed: Vec<(CycleId, &str)> = closed.map(|row| (row.open(), row.name().as_str())).collect();
+        // The version must not change the prices of a closed cycle. A customer's last cycle can close early, so it
+        // keeps the version of its cutoff and does not block other customers.
+        let open = |row: &Root| row.open().min(row.last().unwrap_or(CycleId::LAST));
+        let closed = self.customers(name, version).filter(|row| version.effective < open(row));
+        let closed: Vec<(CycleId, &str)> = closed.map(|row| (open(row), row.name().as_str())).collect();
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
             let detail = format!(
@@ -201,7 +203,8 @@ impl State {
     fn check_contracts(&self, name: &CatalogueName, version: &CatalogueVersion, offered: u32) -> Result<(), Refusal> {
         let mut lost = 0;
         let mut roots: Vec<&str> = Vec::new();
-        for root in self.customers(name, version) {
+        for root in self.customers(name, version).filter(|root| !root.is_after_end(version.effective.max(root.open())))
+        {
             let needed = match root {
                 Root::Plain(plain) if plain.documents().is_none() => plain.profile.stages,
                 _ => {

@@ -126,6 +126,9 @@ impl State {
                     format!("account '{name}' {}; choose a different name for the customer", belongs_to(&other.root));
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
+            if is_member {
+                live.check_reusable(&name, new.first)?;
+            }
             check_root_room(live)?;
             check_member_room(live, live.data.roots.len() as u32, &new.hierarchy())?;
         }

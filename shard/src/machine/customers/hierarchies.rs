@@ -156,6 +156,7 @@ impl State {
         let stamp = self.stamp;
         let live = self.slot_mut(slot_of(document.root.as_str()), generation)?;
         check_root_room(live)?;
+        live.check_reusable(&document.root, document.cycles.first)?;
         let number = live.data.roots.len() as u32;
         let hierarchy = Arc::new(Hierarchy::create(document));
         check_member_room(live, number, &hierarchy)?;
@@ -168,7 +169,11 @@ impl State {
             document: *blake3::hash(bytes).as_bytes(),
             catalogue,
             contracts: Arc::default(),
-            cycles: Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..Cycles::new(document.cycles.first) }),
+            cycles: Arc::new(Cycles {
+                calendar: hierarchy.calendar.clone(),
+                ends_on: hierarchy.ends_on,
+                ..Cycles::new(document.cycles.first)
+            }),
             jobs,
             series: 0,
             newest: NONE,
@@ -235,6 +240,7 @@ impl State {
         // A version cannot take effect before the open cycle or the latest version. One that only goes on with its
         // plans keeps its date, and governs from there.
         let effective = document.effective.max(row.next_effective());
+        row.hierarchy.check_before_end("the contract version", row.hierarchy.calendar.start(effective))?;
         let is_amendment = document.effective < effective;
         if is_amendment && !row.is_amendment(&document) {
             let detail = format!(
@@ -367,7 +373,9 @@ pub(in crate::machine) fn check_not_plain(live: &LiveSlot, account: &AccountId) 
 
 /// Makes every account of a root a member of the slot.
 pub(in crate::machine) fn add_members(live: &mut LiveSlot, root: u32, hierarchy: &Hierarchy) {
-    hierarchy.accounts().iter().for_each(|account| add_member(live, root, &account.id, account.periods().is_some()));
+    for account in hierarchy.accounts() {
+        add_member(live, root, &account.id, account.periods().is_some() || hierarchy.ends_on.is_some());
+    }
 }
 
 /// Makes an account of a root a member of the slot, and says whether it must be compared with its times.

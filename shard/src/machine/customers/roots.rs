@@ -76,6 +76,21 @@ impl Root {
         self.either(PlainRoot::open, |row| row.cycles.open)
     }
 
+    /// The last cycle of a customer with an end date. Such a customer is never plain.
+    pub fn last(&self) -> Option<CycleId> {
+        self.exception()?.cycles.last()
+    }
+
+    /// Whether a cycle comes after the customer's last one.
+    pub fn is_after_end(&self, cycle: CycleId) -> bool {
+        self.exception().is_some_and(|row| row.cycles.is_after_end(cycle))
+    }
+
+    /// Whether this is the tombstone of a deleted customer.
+    pub fn is_deleted(&self) -> bool {
+        self.exception().is_some_and(|row| row.hierarchy.is_tombstone())
+    }
+
     /// Series of all its accounts.
     pub fn series(&self) -> u32 {
         self.either(|plain| plain.series, |row| row.series)
@@ -167,9 +182,20 @@ impl Roots {
         self.all.get(number as usize)
     }
 
-    /// All, by number.
+    /// All customers in the order of their numbers. Deleted ones are skipped, so a position is not a number.
     pub fn iter(&self) -> impl Iterator<Item = &Root> {
-        self.all.iter()
+        self.all.iter().filter(|root| !root.is_deleted())
+    }
+
+    /// The rows of exceptions and the tombstones of deleted customers, by number.
+    pub(in crate::machine) fn stored_rows(&self) -> impl Iterator<Item = &RootRow> {
+        self.all.iter().filter_map(Root::exception)
+    }
+
+    /// Removes a deleted customer from the lists. Its tombstone keeps the number.
+    pub(in crate::machine) fn unlist(&mut self, number: u32) {
+        self.numbers.remove(self.all[number as usize].name());
+        self.exceptions.remove(&number);
     }
 
     /// The numbers of all, by name.
@@ -188,7 +214,7 @@ impl Roots {
 
     /// The plain ones, with their numbers and in that order.
     pub fn plain(&self) -> impl Iterator<Item = (u32, &PlainRoot)> {
-        (0..).zip(self.iter()).filter_map(|(number, root)| Some((number, root.plain()?)))
+        (0..).zip(self.all.iter()).filter_map(|(number, root)| Some((number, root.plain()?)))
     }
 
     /// Reads a byte of every name. Long ones lie all over the heap, and so their memory is on its way all at once
@@ -220,10 +246,12 @@ impl Roots {
     /// Adds a hierarchy whose name is new, and answers its number.
     pub(in crate::machine) fn push(&mut self, root: Root) -> u32 {
         let number = self.len() as u32;
-        self.numbers.insert(root.name().clone(), number);
-        match &root {
-            Root::Plain(plain) => self.join(Cohort::of(plain)),
-            Root::Exception(_) => self.exceptions.insert(number, ()),
+        if !root.is_deleted() {
+            self.numbers.insert(root.name().clone(), number);
+            match &root {
+                Root::Plain(plain) => self.join(Cohort::of(plain)),
+                Root::Exception(_) => self.exceptions.insert(number, ()),
+            }
         }
         self.all.push(root);
         number

@@ -29,6 +29,7 @@ use crate::books::action::BooksCommand;
 use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
+use crate::machine::offboarding::request::OffboardingRequest;
 use crate::placement::SlotRange;
 
 /// First byte of an entry and of an outcome.
@@ -253,6 +254,7 @@ fn to_wire(command: &Command) -> wire::Command {
         }
         Command::GrantNumbers(own) => Kind::GrantNumbers(own.clone()),
         Command::Books(own) => Kind::Books(own.encode()),
+        Command::Offboard(own) => Kind::Offboard(own.encode()),
         Command::ExpireIds { before } => Kind::ExpireIds(before.0),
         Command::Tick => Kind::Tick(wire::Empty {}),
         Command::Digest => Kind::Digest(wire::Empty {}),
@@ -365,6 +367,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
         Kind::GrantNumbers(own) => Command::GrantNumbers(own),
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
+        Kind::Offboard(own) => Command::Offboard(OffboardingRequest::decode(&own)?),
         Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },
         Kind::Tick(_) => Command::Tick,
         Kind::Digest(_) => Command::Digest,

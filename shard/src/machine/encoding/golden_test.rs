@@ -35,6 +35,7 @@ use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::contents::ContentId;
 use crate::machine::moves::slot_migration_test::empty;
 use crate::machine::numbering::register::{NumberRange, Reservation, Reservations};
+use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::plain::plain_fold::DoubleFold;
 use crate::machine::state::{MACHINE_VERSION, State};
 use crate::machine::tests::test_bill_store::TestBillStore;
@@ -152,6 +153,12 @@ fn history() -> Vec<TestShard> {
     let (name, rule) = ("month".into(), Some(WatchRule::Budget { amount: "50".parse().unwrap() }));
     let action = SlotAction::Watch { root: account("acme"), name, rule };
     store.shard.ok(Command::Books(Box::new(BooksCommand { slot: slot_of("acme"), cluster: 1, action })));
+
+    // One customer ends, and another is deleted.
+    store.shard.ok(Command::Enrol(enrolment(&[("hooli", 1), ("soylent", 1)], None)));
+    for (name, action) in [("hooli", OffboardingAction::EndNow), ("soylent", OffboardingAction::Delete)] {
+        store.shard.ok(Command::Offboard(OffboardingRequest { root: account(name), action }));
+    }
 
     // The slot of acme migrates to a second shard.
     let mut other = empty(crate::usage::ids::ID_BYTES);
@@ -362,6 +369,7 @@ fn kind(command: &Command) -> &'static str {
         Command::BilledPlain { .. } => "billed-plain",
         Command::ExpireIds { .. } => "expire-ids",
         Command::GrantNumbers(_) => "grant-numbers",
+        Command::Offboard(_) => "offboard",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -369,7 +377,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 32;
+const KINDS: usize = 33;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -17,6 +17,7 @@ use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::formats;
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
 use crate::base::residence::Residence;
+use crate::base::time::Timestamp;
 use crate::base::zigzag;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::plain::plain_extras::OwnDocuments;
@@ -298,7 +299,7 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
     let OwnDocuments { hierarchy, document, jobs, contracts } = documents_from_wire(root)?;
     let hierarchy = hierarchy.ok_or("a customer's hierarchy is missing")?;
     let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a customer's billing cycles are missing")?)?;
-    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..cycles });
+    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ends_on: hierarchy.ends_on, ..cycles });
     Ok(RootRow {
         plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
         hierarchy,
@@ -330,6 +331,7 @@ pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
         manual: parts.close == Close::Manual,
         grace_hours: parts.grace.hours,
         calendar: calendar_to_wire(&parts.calendar),
+        ends_on: parts.ends_on.map(|day| day.0),
         payers: parts.payers.iter().map(ToString::to_string).collect(),
         groups: parts.groups.iter().map(ToString::to_string).collect(),
         interim_days: parts.interim.days.iter().map(|day| u32::from(*day)).collect(),
@@ -369,6 +371,7 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
         close: if hierarchy.manual { Close::Manual } else { Close::Automatic },
         grace: Grace { hours: hierarchy.grace_hours },
         calendar: calendar_from_wire(&hierarchy.calendar)?,
+        ends_on: hierarchy.ends_on.map(Timestamp),
         interim: Interim {
             days: hierarchy
                 .interim_days

@@ -66,7 +66,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
 /// The long lists, in parts of [`PART_ROWS`].
 fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     // A root may hold a million accounts, so each is a part of its own.
-    for (_, row) in data.roots.exceptions() {
+    for row in data.roots.stored_rows() {
         put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
     }
     write_plain(data, put);

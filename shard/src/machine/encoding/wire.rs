@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45"
+                33, 34, 40, 45, 50"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -89,6 +89,8 @@ pub mod command {
         GrantNumbers(crate::machine::numbering::register::Reservations),
         #[prost(message, tag = "45")]
         UpdateProfile(super::UpdateProfile),
+        #[prost(bytes, tag = "50")]
+        Offboard(Vec<u8>),
     }
 }
 

@@ -302,6 +302,8 @@ pub struct Hierarchy {
     /// The day, the zone and its offsets as JSON; empty for the months of UTC.
     #[prost(bytes = "vec", tag = "12")]
     pub calendar: Vec<u8>,
+    #[prost(int64, optional, tag = "50")]
+    pub ends_on: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

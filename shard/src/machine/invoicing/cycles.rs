@@ -132,8 +132,11 @@ impl State {
         new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
         unpriced.into_iter().for_each(|(key, series)| _ = live.data.set_unpriced(key, series, stamp));
         for (number, cycle) in closed {
-            // A month later, so that others of the slot have closed the same month by then.
-            live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
+            // A month later, so that others of the slot have closed the same month by then. That does not hold for a
+            // customer's last cycle if it closes early.
+            if live.data.roots.row(number).cycles.end(cycle) <= stamp {
+                live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
+            }
             forget_counters(live, number, cycle);
             compact_if_idle(live, number, generation);
         }

@@ -101,6 +101,10 @@ impl RootRow {
         }
         let cut = self.cycles.due_at(self.hierarchy.close, self.hierarchy.grace).filter(|at| *at > now);
         let cut = cut.unwrap_or(NEVER).min(self.cycles.next_retry(now).unwrap_or(NEVER));
+        if self.cycles.has_ended() {
+            let corrections = self.cycles.late.keys().filter_map(|cycle| self.cycles.correction_due_at(*cycle));
+            return corrections.filter(|at| *at > now).fold(cut, Ord::min);
+        }
         let goes_by_days =
             !self.hierarchy.interim.days.is_empty() || self.contracts.iter().any(|version| version.automatic.purchases);
         let calendar = &self.hierarchy.calendar;
@@ -143,7 +147,9 @@ impl LiveSlot {
                 *time = NEVER;
                 continue;
             };
-            match row.hierarchy.interim.spend.is_some() || row.contracts.iter().any(|own| own.automatic.top_ups) {
+            let has_threshold =
+                row.hierarchy.interim.spend.is_some() || row.contracts.iter().any(|own| own.automatic.top_ups);
+            match has_threshold && !row.cycles.has_ended() {
                 true => known.with_threshold.insert(root),
                 false => known.with_threshold.remove(&root),
             };

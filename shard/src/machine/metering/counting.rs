@@ -236,6 +236,14 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
 pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
     row.check_not_halted()?;
     let (root, open) = (row.name(), row.open().ordinal());
+    if let Some(day) = row.exception().and_then(|row| row.hierarchy.end_reached(start)) {
+        let detail = format!(
+            "customer '{root}' accepts no usage from its end date, {}, but the usage time is {start}; stop sending \
+             usage for this customer",
+            day.date()
+        );
+        return Err(Refusal::new(Reason::TooFarAhead, detail));
+    }
     if ordinal < row.first().ordinal() {
         let detail = format!(
             "the usage time {start} is before the first billing cycle of customer '{root}', which is {}",

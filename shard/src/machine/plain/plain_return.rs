@@ -42,6 +42,7 @@ impl RootRow {
         self.hierarchy.payers() == std::slice::from_ref(root)
             && calendar.is_default()
             && interim.is_none()
+            && self.hierarchy.ends_on.is_none()
             && self.hierarchy.accounts().len() <= ACCOUNTS_MAX
             && self.series <= PLAIN_SERIES_MAX
             && self.contracts.iter().all(|own| own.automatic == AutomaticBills::default())

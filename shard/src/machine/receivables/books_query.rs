@@ -215,7 +215,8 @@ impl View {
             versions.filter_map(|own| Some(blobs?.catalogue(&own.hash)?.terms.first()?.newcomer?.within.0)).max();
         let may_be_young = |days: u16| {
             let since = Timestamp(now.0.saturating_sub(i64::from(days) * DAY));
-            (0..data.roots.len() as u32).filter(move |number| data.roots[*number].since() > since)
+            (0..data.roots.len() as u32)
+                .filter(move |number| !data.roots[*number].is_deleted() && data.roots[*number].since() > since)
         };
         let with_watches = data.books.watches.iter().map(|(number, _)| *number);
         let numbers: BTreeSet<u32> = with_watches.chain(longest.into_iter().flat_map(may_be_young)).collect();

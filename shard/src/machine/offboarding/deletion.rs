@@ -1,0 +1,89 @@
+//! Deletes a customer without usage, bills or payments. A tombstone keeps its number, so counters, ledger keys and
+//! payment ids can never refer to a later customer with the same name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
+use crate::billing::invoicing::cycle::Cycles;
+use crate::books::payer::Payer;
+use crate::machine::command::Done;
+use crate::machine::customers::hierarchies::set_checked;
+use crate::machine::customers::root_row::NO_DOCUMENT;
+use crate::machine::state::{LiveSlot, SlotData};
+
+/// Answers the number of payment methods that were removed.
+pub(super) fn delete(live: &mut LiveSlot, number: u32) -> Result<Done, Refusal> {
+    let payers: Vec<Payer> = live.data.books.payers_of(number).map(|(_, payer)| payer.unpack()).collect();
+    check_unused(&live.data, number, &payers)?;
+
+    live.thaw();
+    let row = live.row_mut(number);
+    let (name, newest) = (row.hierarchy.root.clone(), row.newest);
+    // The tombstone's first cycle is the earliest in which its name can be used again.
+    let reusable_from = row.cycles.carried.as_ref().map_or(CycleId::FIRST, |carried| carried.until);
+    (row.hierarchy, row.cycles) = (Arc::new(row.hierarchy.tombstone()), Arc::new(Cycles::new(reusable_from)));
+    (row.document, row.contracts, row.jobs) = (NO_DOCUMENT, Arc::default(), Arc::default());
+    row.residence = Default::default();
+    live.data.roots.unlist(number);
+    live.due.times.remove(&number);
+    live.due.with_threshold.remove(&number);
+
+    live.data.directory.put(&name, &name, &[]).expect("an entry can always be removed");
+    for member in Vec::from_iter(live.data.series.members_from(newest)) {
+        set_checked(live, member, true);
+    }
+    live.data.books_mut().remove_customer(number);
+    Ok(Done::Count(payers.iter().map(|payer| payer.instruments.len() as u32).sum()))
+}
+
+fn check_unused(data: &SlotData, number: u32, payers: &[Payer]) -> Result<(), Refusal> {
+    let root = &data.roots[number];
+    let has_money =
+        |payer: &Payer| payer.payment_count > 0 || !payer.ledger.items().is_empty() || !payer.used_names.is_empty();
+    let has_moves =
+        data.transfers().iter().any(|own| own.root != own.other && [&own.root, &own.other].contains(&root.name()));
+    let obstacles = [
+        (!root.cycles().chains.is_empty(), "bills"),
+        (root.series() > 0, "usage"),
+        (payers.iter().any(has_money), "payments or an opening balance"),
+        (has_moves, "an account that recently moved between customers"),
+    ];
+    let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) else { return Ok(()) };
+    let detail = format!(
+        "customer '{}' cannot be deleted, because it has {obstacle}; end it with 'customers end', and then remove its \
+         personal data with 'customers erase'",
+        root.name()
+    );
+    Err(Refusal::new(Reason::InUse, detail))
+}
+
+impl SlotData {
+    /// The accounts of deleted customers with this name. Empty while a customer has the name.
+    pub fn deleted_accounts(&self, name: &AccountId) -> BTreeSet<&AccountId> {
+        if self.roots.number_of(name).is_some() {
+            return BTreeSet::new();
+        }
+        let tombstones = self.roots.stored_rows().filter(|row| row.hierarchy.root == *name);
+        let members = tombstones.flat_map(|row| self.series.members_from(row.newest));
+        members.map(|member| &self.series.members[member as usize].account).collect()
+    }
+}
+
+impl LiveSlot {
+    /// Archive pages find customers by name, so a new customer cannot share an archived cycle with a deleted one.
+    pub(in crate::machine) fn check_reusable(&self, name: &AccountId, first: CycleId) -> Result<(), Refusal> {
+        let SlotData { series, roots, .. } = &self.data;
+        let members = series.namesakes(series.member_of(&self.series_index, name.as_str()));
+        let owners = members.map(|member| &roots[series.members[member as usize].root]);
+        let earliest = owners.filter(|root| root.name() == name).map(|root| root.first()).max();
+        let Some(earliest) = earliest.filter(|earliest| first < *earliest) else { return Ok(()) };
+        let detail = format!(
+            "a deleted customer named '{name}' has archived cycles before {earliest}; start the new customer in \
+             {earliest} or later, or choose a different name"
+        );
+        Err(Refusal::new(Reason::EffectiveTooEarly, detail))
+    }
+}

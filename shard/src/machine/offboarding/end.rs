@@ -1,0 +1,115 @@
+//! Sets, moves or withdraws a customer's end date. The final bill is the ordinary close of the last cycle, which
+//! becomes due on that date.
+
+use std::sync::Arc;
+
+use crate::account::document::check_end_date;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{DAY, Timestamp};
+use crate::books::day::Day;
+use crate::machine::command::Done;
+use crate::machine::customers::hierarchies::add_members;
+use crate::machine::customers::root_row::NO_DOCUMENT;
+use crate::machine::state::{LiveSlot, RootRow, SlotData};
+
+/// Ends a customer today, or tomorrow if today has to be billed. An end date that has come stays as it is.
+pub(super) fn end_now(live: &mut LiveSlot, number: u32, now: Timestamp) -> Result<Done, Refusal> {
+    let row = live.data.roots[number].row();
+    if row.cycles.has_ended() || row.hierarchy.end_reached(now).is_some() {
+        return Ok(Done::Unchanged);
+    }
+    let today = Day::of(row.hierarchy.calendar.local(now));
+    let day = earliest_end(&live.data, &row, now).0.clamp(today.start(), today.plus(1).start());
+    set_end(live, number, Some(day), now)
+}
+
+/// Sets the end date, or withdraws it.
+pub(super) fn set_end(
+    live: &mut LiveSlot,
+    number: u32,
+    ends_on: Option<Timestamp>,
+    now: Timestamp,
+) -> Result<Done, Refusal> {
+    let row = live.data.roots[number].row();
+    if row.hierarchy.ends_on == ends_on {
+        return Ok(Done::Unchanged);
+    }
+    if let Some(day) = row.hierarchy.ends_on.filter(|_| row.cycles.has_ended()) {
+        let detail = format!(
+            "the end date of customer '{}' is {} and cannot change, because the last cycle is closed; issue a credit \
+             note to charge less, or create a new customer to continue the service",
+            row.hierarchy.root,
+            day.date()
+        );
+        return Err(Refusal::new(Reason::CycleClosed, detail));
+    }
+    ends_on.map_or(Ok(()), |day| check_day(&live.data, &row, day, now))?;
+
+    live.thaw();
+    live.due.changed(number);
+    let was_plain = live.data.roots[number].plain().is_some();
+    let row = live.row_mut(number);
+    row.is_imported |= was_plain;
+    row.document = NO_DOCUMENT;
+    Arc::make_mut(&mut row.hierarchy).ends_on = ends_on;
+    let cycles = Arc::make_mut(&mut row.cycles);
+    cycles.ends_on = ends_on;
+    cycles.retry_unbillable();
+
+    // If the last cycle is already closed, a correction settles the fees and commitments that end with it.
+    if cycles.has_ended() {
+        cycles.note_late(cycles.open.previous());
+        cycles.late.values_mut().for_each(|late| late.due = true);
+    }
+    let hierarchy = row.hierarchy.clone();
+    add_members(live, number, &hierarchy);
+    Ok(Done::Changed)
+}
+
+fn check_day(data: &SlotData, row: &RootRow, day: Timestamp, now: Timestamp) -> Result<(), Refusal> {
+    let (earliest, why) = earliest_end(data, row, now);
+    if day < earliest {
+        let detail = format!(
+            "customer '{}' cannot end that early, because {why}; the earliest possible end date is {}",
+            row.hierarchy.root,
+            earliest.date()
+        );
+        return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+    }
+    check_end_date(&row.hierarchy.calendar, row.cycles.first, day)
+        .map_err(|why| Refusal::new(Reason::InvalidValue, why))
+}
+
+/// The earliest end date that leaves no counted usage and no bill after the end, and the reason for it.
+fn earliest_end(data: &SlotData, row: &RootRow, now: Timestamp) -> (Timestamp, String) {
+    let (cycles, calendar) = (&row.cycles, &row.hierarchy.calendar);
+    let second_day = |cycle| Timestamp(calendar.start(cycle).0 + DAY);
+    let start = match cycles.open == cycles.first {
+        true => (second_day(cycles.first), format!("its first cycle is {}", cycles.first)),
+        false => (calendar.start(cycles.open), format!("cycle {} is closed", cycles.open.previous())),
+    };
+    let billed = cycles.off_cycle.iter().map(|own| own.run.cycle).max();
+    let billed = billed.map(|cycle| (second_day(cycle), format!("it has a bill in cycle {cycle}")));
+    let used = last_day_with_usage(data, row, now)
+        .map(|day| (day.plus(1).start(), format!("it has usage dated {day} or later")));
+    billed.into_iter().chain(used).fold(start, Ord::max)
+}
+
+/// The latest day of the open cycles that has usage. A monthly counter has no days, so it stands for its first.
+fn last_day_with_usage(data: &SlotData, row: &RootRow, now: Timestamp) -> Option<Day> {
+    let mut latest = None;
+    for cycle in row.cycles.counting(now) {
+        let period = row.hierarchy.calendar.period(cycle);
+        for series in data.series.members_from(row.newest).flat_map(|member| data.series.series_of(member)) {
+            // A sum that corrections have reduced to zero does not count.
+            let meter = data.meter_of(series);
+            let cells = data.cells(series, cycle.ordinal());
+            for (bucket, _) in cells.filter(|(_, cell)| cell.value != 0 || meter.join().is_some()) {
+                let sized = meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket));
+                latest = latest
+                    .max(Some(meter.bucket_in(cycle.ordinal()).start(&period, sized.map(|(_, time)| time).or(bucket))));
+            }
+        }
+    }
+    latest.map(Day::of)
+}

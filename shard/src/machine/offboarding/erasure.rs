@@ -1,0 +1,58 @@
+//! Erases the personal data of a customer that has ended, once nothing is left to bill, collect or refund.
+
+use crate::base::id::Slot;
+use crate::base::refusal::{Reason, Refusal};
+use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::machine::command::{Done, Effect};
+use crate::machine::state::{SlotData, State};
+
+const UNPAID: &str = "has unpaid bills; collect them, or write them off";
+
+impl State {
+    /// Answers the number of payment methods that were removed.
+    pub(super) fn erase(&mut self, slot: Slot, number: u32, effects: &mut Vec<Effect>) -> Result<Done, Refusal> {
+        let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer was found in it");
+        let (root, generation) = (live.data.roots[number].name().clone(), live.data.series.generation);
+        if let Some(obstacle) = billing_obstacle(&live.data, number).or_else(|| ledger_obstacle(&live.data, number)) {
+            return Err(Refusal::new(Reason::InUse, format!("customer '{root}' cannot be erased, because {obstacle}")));
+        }
+
+        let mut removals = Vec::new();
+        for ((_, payer), books) in live.data.books.payers_of(number) {
+            removals.extend(books.unpack().instruments.into_iter().map(|own| SlotAction::Payer {
+                root: root.clone(),
+                payer: payer.clone(),
+                action: PayerAction::RemoveInstrument { name: own.name },
+            }));
+        }
+        let count = removals.len() as u32;
+        for action in removals {
+            self.change_books(&BooksCommand { slot, cluster: 0, action }, generation, effects)?;
+        }
+        Ok(if self.erase_profile(slot, number) || count > 0 { Done::Count(count) } else { Done::Unchanged })
+    }
+}
+
+fn billing_obstacle(data: &SlotData, number: u32) -> Option<String> {
+    let cycles = data.roots[number].cycles();
+    if !cycles.has_ended() {
+        return Some("it has not had its final bill; end it first with 'customers end'".to_owned());
+    }
+    let late = cycles.late.keys().find(|cycle| !cycles.unbillable.contains_key(cycle))?;
+    Some(format!("cycle {late} awaits a correction; issue it first with 'bills issue'"))
+}
+
+fn ledger_obstacle(data: &SlotData, number: u32) -> Option<String> {
+    let root = data.roots[number].name();
+    if data.books.payer(&(number, root.clone())).is_none() && data.books.plain_bills_of(number).next().is_some() {
+        return Some(format!("payer '{root}' {UNPAID}"));
+    }
+    data.books.payers_of(number).find_map(|((_, name), payer)| {
+        let payer = payer.unpack();
+        if let Some(payment) = payer.payments.iter().find(|own| own.state.is_under_way()) {
+            return Some(format!("payment {} of payer '{name}' is in progress; wait for its outcome", payment.id));
+        }
+        let item = payer.ledger.items().iter().find(|item| !item.rest.is_zero())?;
+        Some(format!("payer '{name}' {}", if item.is_open() { UNPAID } else { "has a credit balance; refund it" }))
+    })
+}

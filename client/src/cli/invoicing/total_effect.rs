@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use futures::TryStreamExt as _;
 use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 
@@ -23,8 +22,8 @@ pub async fn run(files: &[PathBuf], cycle: CycleId, globals: &Globals, out: &Out
     let texts: Vec<Vec<u8>> = documents.iter().map(|own| own.document.canonical()).collect();
     let request = TotalEffectRequest { text: texts.join(&b"\n---\n"[..]).into(), cycle: cycle.to_string(), top: 0 };
     let client = globals.connect().await?;
-    let mut totals = std::pin::pin!(client.total_effect(request).await?);
-    while let Some(summary) = totals.try_next().await? {
+    let mut totals = client.total_effect(request).await?;
+    while let Some(summary) = totals.message().await.map_err(|status| Error::from_status(&status))? {
         if summary.done {
             if out.is_json() {
                 out.json(&as_json(&summary))

@@ -62,7 +62,7 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<Amendment, Refusal> {
         let row = self.root(root)?.row();
-        let (catalogue_of, mut document) = (self.catalogues_of(&row, blobs), row.newest_document());
+        let (catalogue_of, mut document) = (self.version_lookup(&row, blobs), row.newest_document());
         let catalogue = newest_catalogue(&catalogue_of)?;
         let (id, day) = request.add_to(&mut document)?;
         check_day(&row, id, day, row.next_effective(), document.until)?;
@@ -87,7 +87,7 @@ impl View {
     ) -> Result<(Amendment, Clause), Refusal> {
         check_upgraded(self.machine)?;
         let row = self.root(root)?.row();
-        let (catalogue_of, before) = (self.catalogues_of(&row, blobs), row.newest_document());
+        let (catalogue_of, before) = (self.version_lookup(&row, blobs), row.newest_document());
         let current = current.max(row.cycles.open);
         let (first, can_wait) = match request {
             GrantRequest::Clause(own) => (own.effective.unwrap_or(current), true),
@@ -117,7 +117,7 @@ impl View {
         Ok((Amendment { effective: is_new.then(|| row.hierarchy.calendar.start(first)), ..amendment }, clause))
     }
 
-    fn catalogues_of(&self, row: &RootRow, blobs: &dyn Blobs) -> impl Fn(CycleId) -> Option<Arc<Catalogue>> {
+    fn version_lookup(&self, row: &RootRow, blobs: &dyn Blobs) -> impl Fn(CycleId) -> Option<Arc<Catalogue>> {
         let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
         move |cycle| blobs.catalogue(&governing(versions, &row.hierarchy.root, cycle)?.hash)
     }

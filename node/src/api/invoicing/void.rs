@@ -47,7 +47,8 @@ pub async fn void(context: &Arc<Context>, request: VoidRequest, deadline: Instan
 }
 
 /// The canonical form of a corrected contract, checked like one that is applied. Subscriptions are usually managed by
-/// their own calls, so a contract without any keeps those of the version that it replaces.
+/// their own calls, so a contract without any keeps those of the version that it replaces. It also keeps
+/// that version's shared contract.
 async fn corrected_contract(
     context: &Arc<Context>,
     view: &View,
@@ -60,7 +61,9 @@ async fn corrected_contract(
         let replaced =
             versions.iter().rfind(|own| own.effective <= cycle).filter(|own| own.until.is_none_or(|end| cycle < end));
         let defaults = match replaced.and_then(|own| ContractDocument::from_json(&own.document).ok()) {
-            Some(own) => json!({ "effective": own.effective, "subscriptions": own.subscriptions }),
+            Some(own) => {
+                json!({ "effective": own.effective, "extends": own.extends, "subscriptions": own.subscriptions })
+            }
             None => json!({ "effective": cycle }),
         };
         job::parse(vec![texts::complete(

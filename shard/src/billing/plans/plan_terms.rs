@@ -67,7 +67,9 @@ pub fn expand(
 
     for (own, plan) in contract.plans() {
         let Some(account) = hierarchy.account(own.who.account()) else { continue };
-        let phases = timeline(plan, &own.span, catalogue, calendar);
+        let mut phases = timeline(plan, &own.span, catalogue, calendar);
+        // A change after the customer's end never happens, so it must not reprice the days before it.
+        phases.retain(|phase| hierarchy.end_in(cycle).is_none_or(|end| phase.span.from < end));
         let (mut fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, cycle));
         own_discounts.add_fees(&phases, &mut fees);
         expanded.subscriptions.extend(fees);

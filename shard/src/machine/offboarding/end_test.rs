@@ -31,10 +31,11 @@ fn prices(effective: &str, rate: &str) -> Catalogue {
         {"id": "arrears", "amount": "31", "period": "month", "in": "arrears"},
         {"id": "advance", "amount": "62", "period": "month", "in": "advance"},
     ]);
-    let fee = json!({"id": "base", "amount": "3650", "period": "year", "in": "advance"});
-    all["plans"] = json!([
-        {"kind": "Plan", "name": "year", "catalogue": "c", "effective": "2024-09-01", "anchor": "start", "fees": [fee]}
-    ]);
+    let plan = |(name, amount)| {
+        let fees = json!([{"id": "base", "amount": amount, "period": "year", "in": "advance"}]);
+        json!({"kind": "Plan", "name": name, "catalogue": "c", "effective": "2024-09-01", "anchor": "start", "fees": fees})
+    };
+    all["plans"] = [("up", "7300"), ("year", "3650")].map(plan).into();
     all["terms"] = json!([{"name": "standard"}]);
     Catalogue::compile(&serde_json::from_value(all).unwrap()).unwrap()
 }
@@ -119,12 +120,15 @@ fn a_customer_leaves_in_mid_month() {
 fn the_final_bill_keeps_the_terms_of_the_contract() {
     let minimum = r#"{"id":"m","mechanism":"minimum","amount":"50","payer":"acme"}"#;
     let commitment = |more| format!(r#"{{"id":"edp","mechanism":"commitment","years":["1200"]{more}}}"#);
-    let cases: [(&str, &str, &[&str]); 7] = [
+    let upgrade = r#""plan":"year","changes":[{"from":"2024-10-20","plan":"up","settle":"difference"}]"#;
+    let cases: [(&str, &str, &[&str]); 8] = [
         // October has 10 of 31 days, and usage of 10.
         (VAT, r#""fee":"arrears""#, &["37.2", "24"]),
         ("", r#""fee":"advance""#, &["62", "30"]),
         // 325 of 365 days come back at 10 each: (10 - 3,250) * 1.2.
         (VAT, r#""plan":"year""#, &["4380", "-3888"]),
+        // An upgrade that was scheduled for after the end changes nothing: 10 - 3,250.
+        ("", upgrade, &["3650", "-3240"]),
         (minimum, "", &["50", "50"]),
         (&commitment(""), "", &["1200"]),
         (&commitment(r#","own_bill":true"#), "", &["10", "1190"]),

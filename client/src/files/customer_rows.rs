@@ -47,6 +47,11 @@ type Lines<R> = Box<dyn Iterator<Item = Line<R>> + Send>;
 
 /// The rows of a customer import.
 pub fn customers(input: &Input) -> Result<Lines<CreateCustomerRequest>, Error> {
+    if input.first_letter() == Some(b'[') {
+        return Err(
+            input.failed(&"the file is a JSON array; write one object on each line, for example with jq -c '.[]'")
+        );
+    }
     if input.first_letter() == Some(b'{') {
         let lines = (1..).zip(input.text()?.split(b'\n').map_while(Result::ok));
         let lines = lines.filter(|(_, text)| !text.trim_ascii().is_empty());
@@ -57,7 +62,8 @@ pub fn customers(input: &Input) -> Result<Lines<CreateCustomerRequest>, Error> {
 
 /// Flattens a JSON object to the cells of a CSV row.
 fn json_cells(text: &[u8]) -> Result<BTreeMap<String, String>, String> {
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(text).map_err(|why| why.to_string())?;
+    let fields: BTreeMap<String, &RawValue> =
+        serde_json::from_slice(text).map_err(|why| format!("the line is not one JSON object: {why}"))?;
     let mut cells = BTreeMap::new();
     for (name, raw) in fields {
         if name == "metadata" {
@@ -85,6 +91,12 @@ fn customer_of(cells: BTreeMap<String, String>) -> Result<CreateCustomerRequest,
             "contract" => row.contract = value,
             "catalogue" => row.catalogue = value,
             "plan" => row.plan = value,
+            "seats" if may_group_thousands(&value) => {
+                let whole = value.replace('.', "");
+                return Err(format!(
+                    "`seats` {value} is ambiguous; write {whole} for thousands, or {value}0 for a fraction"
+                ));
+            }
             "seats" => row.seats = value,
             "name" => row.name = value,
             "email" => row.email = value,
@@ -102,6 +114,11 @@ fn customer_of(cells: BTreeMap<String, String>) -> Result<CreateCustomerRequest,
         row.metadata = metadata_out(&metadata);
     }
     Ok(row)
+}
+
+/// Some spreadsheets write 1200 as `1.200`.
+fn may_group_thousands(number: &str) -> bool {
+    number.split_once('.').is_some_and(|(whole, rest)| matches!(whole.parse(), Ok(1..=999_u16)) && rest.len() == 3)
 }
 
 /// The rows of a CSV file that has the column `customer`, which is the first of `columns`, and any of the others.
@@ -180,4 +197,42 @@ fn named_cells(record: &StringRecord, header: &[String]) -> Result<StringRecord,
         return Err("the row repeats the header; remove it".to_owned());
     }
     Ok(cells().filter(|(name, _)| !name.is_empty()).map(|(_, cell)| cell).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn first_row(text: &str) -> Result<CreateCustomerRequest, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        customers(&Input::open(file.path()).unwrap()).map_err(|error| error.to_string())?.next().unwrap().1
+    }
+
+    #[test]
+    fn spreadsheets_and_json_give_the_same_row() {
+        for text in [
+            "customer,tax_id,address_2,address,seats,metadata.crm\n007,DE1,b,a,5,042",
+            "\u{feff}\r\nCustomer;Tax ID;Address;Seats;Metadata.crm;\r\n;;;;;\r\n007; DE1;\"a\nb\";5;042;\r\n",
+            r#"{"customer":"007","tax_id":"DE1","address":["a","b"],"seats":5,"metadata":{"crm":"042"},"name":null}"#,
+        ] {
+            let row = first_row(text).unwrap();
+            assert_eq!([row.customer, row.tax_id, row.address.join("\n"), row.seats], ["007", "DE1", "a\nb", "5"]);
+            assert_eq!(metadata_in(&row.metadata).unwrap()["crm"], "042");
+        }
+    }
+
+    #[test]
+    fn unclear_input_is_rejected_with_its_cause() {
+        for (text, cause) in [
+            ("customer;seats\na;1.200", "ambiguous"),
+            ("customer,email,E-Mail\na,,", "twice"),
+            ("customer,\na,b", "without a heading"),
+            ("customer,name\ncustomer,name", "repeats the header"),
+            (r#"{"customer":"a","mail":""}"#, "unknown field `mail`"),
+            ("[]", "JSON array"),
+        ] {
+            assert!(first_row(text).unwrap_err().contains(cause), "{text}");
+        }
+    }
 }

@@ -217,10 +217,10 @@ fn enrolment_of(
         let hierarchy = Hierarchy::single(&document.root, &catalogue.name, CycleId::FIRST, close, grace);
         let problems = recipient::check_contract(document.clone(), profile, Some(catalogue), Some(&hierarchy));
         if let Some(problem) = problems.into_iter().find(Problem::is_error) {
-            // A path into a generated contract would mean nothing to the caller.
+            // In a generated contract, only the last part of a path is a field that the caller knows.
             let detail = match &document.name {
                 Some(name) => format!("contract '{name}': {problem}"),
-                None => Problem { path: Vec::new(), ..problem }.to_string(),
+                None => Problem { path: problem.path.iter().skip(2).cloned().collect(), ..problem }.to_string(),
             };
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }

@@ -71,11 +71,6 @@ impl State {
         self.store_profile(slot, number, CustomerProfile::default())
     }
 
-    /// Removes the profile of a customer without bills.
-    pub(in crate::machine) fn remove_profile(&mut self, slot: Slot, number: u32) {
-        self.erase_profile(slot, number);
-    }
-
     /// The rejection is retryable, because a node proposes profiles only when the shard is about to be upgraded.
     pub(super) fn check_has_profiles(&self) -> Result<(), Refusal> {
         if self.machine == FIRST_MACHINE {

@@ -123,7 +123,7 @@ async fn end(
         if close::one(context, root, cycle, deadline).await?.state != "issued" {
             return Ok(reply("closing", bills));
         }
-        for bill in issued::of_cycle(context, &view_of(context, root).await?, root, cycle).await? {
+        for bill in issued::of_cycle(context, &*view_of(context, root).await?, root, cycle).await? {
             bills.push(issued::summary(context, root, &bill).await?);
         }
     }

@@ -72,7 +72,9 @@ impl ContractDocument {
     ) -> Vec<Problem> {
         let work = Work::checking(CHECK_STEPS_MAX);
         let (mut contract, mut problems) = compile(self, catalogue, hierarchy, &work);
-        problems.extend(contract.iter().flat_map(|own| super::ineffective::check(self, own, catalogue)));
+        if let Some(own) = &contract {
+            problems.extend(super::ineffective::check(self, own, catalogue, &problems));
+        }
         let merged =
             contract.as_ref().and(catalogue).and_then(|catalogue| self.with_shared_terms(catalogue, residence));
         if let Some(merged) = &merged {

@@ -8,7 +8,7 @@ use super::known_names::charged_service;
 use super::percent::Threshold;
 use super::scope::Scope;
 use super::terms::{Clause, Contract, Mechanism};
-use crate::base::problem::{DocumentPath, Problem, Problems};
+use crate::base::problem::{DocumentPath, PathPart, Problem, Problems};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::Catalogue;
 
@@ -20,8 +20,13 @@ enum ChargeKind {
     EarlierClauses,
 }
 
-/// The problems of a contract that has compiled.
-pub(super) fn check(document: &ContractDocument, contract: &Contract, catalogue: Option<&Catalogue>) -> Vec<Problem> {
+/// The further problems of a contract that has compiled with these `warnings`.
+pub(super) fn check(
+    document: &ContractDocument,
+    contract: &Contract,
+    catalogue: Option<&Catalogue>,
+    warnings: &[Problem],
+) -> Vec<Problem> {
     let (mut problems, work) = (Problems::default(), Work::trusting(CHECK_STEPS_MAX));
     for (index, written) in document.clauses.iter().enumerate() {
         let Some(clause) = contract.clauses.iter().find(|own| own.id.as_str() == written.id()) else { continue };
@@ -36,7 +41,14 @@ pub(super) fn check(document: &ContractDocument, contract: &Contract, catalogue:
             if !is_effective && !work.is_over() {
                 let (charges, help) = explanation(kind);
                 let message = format!("the `{field}` of clause {} counts only {charges}, but matches none", clause.id);
-                problems.error(&path.key(field), message, help);
+
+                // A scope with an unknown name may be meant for a product or a region that comes later.
+                let place = [PathPart::Key("clauses".into()), PathPart::Index(index), PathPart::Key(field.into())];
+                if warnings.iter().any(|own| own.path.starts_with(&place)) {
+                    problems.warning(&path.key(field), message, help);
+                } else {
+                    problems.error(&path.key(field), message, help);
+                }
             }
         }
     }

@@ -220,6 +220,7 @@ fn a_scope_must_match_charges_that_its_clause_looks_at() {
         }
     }
     assert!(rejected(&format!(r#"{percent},"scope":@"#), r#"{"sku":"seat","region":"eu-west-1"}"#).is_some());
+    assert_eq!(rejected(&format!(r#"{percent},"scope":@"#), r#"{"region":"not-launched"}"#), None);
 }
 
 #[test]

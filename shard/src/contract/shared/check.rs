@@ -96,7 +96,9 @@ fn check_within(terms: &SharedTerms, catalogue: Option<&Catalogue>, work: &Work)
 
     let hierarchy = Hierarchy::single(&anybody, &terms.catalogue, terms.effective, Close::Manual, Grace::default());
     let (compiled, mut found) = compile(&contract, catalogue, Some(&hierarchy), work);
-    found.extend(compiled.iter().flat_map(|own| crate::contract::ineffective::check(&contract, own, catalogue)));
+    if let Some(own) = &compiled {
+        found.extend(crate::contract::ineffective::check(&contract, own, catalogue, &found));
+    }
     if terms.kind == SharedKind::TaxRates {
         // The rates are at the top of their document, not in `clauses[0]`.
         found.iter_mut().for_each(|problem| drop(problem.path.drain(..problem.path.len().min(2))));

@@ -54,6 +54,32 @@ export interface ListRefusalsReply {
   silent: Array<Int64>;
 }
 
+/** The credit, coupon or prepayment after a request. */
+export interface GrantReply {
+  /** The outcome: `changed`, or `same` if the request had already been carried out. */
+  verdict: string;
+  /** The ID of the contract clause. */
+  clause: string;
+  /** The first billing cycle of the clause. */
+  effective: string;
+  /** The billing cycle at which the clause ends, exclusive. Empty if it has no end. */
+  until: string;
+  /** Decimal amount of the clause, including all top-ups and any part already used. Absent for a percentage. */
+  amount?: Decimal;
+  /** Warnings about effects that you might not intend. */
+  warnings: Array<string>;
+}
+
+/** The account after a request to add it. */
+export interface AddAccountReply {
+  /** The outcome: `created`, or `same` if the customer already had the account. */
+  verdict: string;
+  /** The ID of the account. */
+  id: string;
+  /** The account that pays for this account. */
+  payer: string;
+}
+
 /** Identifies one version of a catalogue or contract. */
 export interface Version {
   /** The name of the catalogue or contract. */
@@ -223,6 +249,20 @@ export interface BillDetail {
   refund?: BillRefund;
 }
 
+/** The profile fields that an invoice shows. For an empty field, it shows the value from the contract's `bill_to`. */
+export interface BillProfile {
+  /** The legal name. */
+  name: string;
+  /** The lines of the postal address. */
+  address: Array<string>;
+  /** The country, as an ISO 3166 code. */
+  country: string;
+  /** The tax ID, such as a VAT number. */
+  tax_id: string;
+  /** The language of the invoice. */
+  language: string;
+}
+
 /** An issued or estimated bill, consisting of a body and its metadata. */
 export interface Bill {
   /** The bill number. Each payer has a separate sequence. Empty for an estimate. */
@@ -248,6 +288,8 @@ export interface Bill {
    * or if the amount due is zero. Calls that take a bill's `number` also accept this one.
    */
   invoice_number: string;
+  /** The customer's profile when the bill was issued. Absent for estimates, and if the payer had no profile. */
+  profile?: BillProfile;
 }
 
 /** A list of bills, one for each payer and currency. */
@@ -589,6 +631,8 @@ export interface OverviewRow {
   unpriced_records: Int64;
   /** An error message if the customer could not be read. The amounts are then zero. */
   problem: string;
+  /** The customer's legal name. Empty if it has none. */
+  name: string;
 }
 
 /** A page of payer totals for a billing cycle. */
@@ -688,6 +732,41 @@ export interface FindNumberReply {
   payer: string;
   /** The billing cycle, such as `2026-10`. */
   cycle: string;
+}
+
+/** The result of ending a customer. */
+export interface EndCustomerReply {
+  /**
+   * The customer's state: `ended`, `scheduled`, `active` (the end was withdrawn) or `closing` (the request's
+   * deadline passed before the bills were issued).
+   */
+  state: string;
+  /** The first day without service. Empty if the end was withdrawn. */
+  ends_on: string;
+  /** The customer's last billing cycle. Empty if the end was withdrawn. */
+  last_cycle: string;
+  /** All bills of the last cycle and of the earlier cycles that this call closed, oldest first. */
+  bills: Array<BillSummary>;
+}
+
+/** Data that remains after a customer is deleted or erased. */
+export interface RetainedData {
+  /** The location: `invoices`, `contracts`, `usage`, `payments`, `tokens`, `feed`, `audit`, `storage` or `backups`. */
+  place: string;
+  /** A description of the data. */
+  detail: string;
+}
+
+/** The result of deleting or erasing a customer. */
+export interface RemovalReply {
+  /** The outcome: `deleted`, `erased` or `same` (an earlier call removed everything). */
+  verdict: string;
+  /** The number of payment methods that this call removed. */
+  payment_methods: number;
+  /** The number of customer links that this call revoked. */
+  links: number;
+  /** The data about the customer that Reckoner still holds. */
+  remains: Array<RetainedData>;
 }
 
 /** A billing cycle's total for one service, including the service's discounts, credits and taxes. */
@@ -881,6 +960,10 @@ export interface Hierarchy {
   cycles: Array<Cycle>;
   /** The customer's first billing cycle, such as `2024-09`. */
   first_cycle: string;
+  /** The legal name from the customer's profile, or else from its contract's `bill_to`. Empty if it has none. */
+  name: string;
+  /** The e-mail address from the customer's profile. Empty if it has none. */
+  email: string;
 }
 
 /** The result of creating or updating a customer. */
@@ -1088,6 +1171,79 @@ export interface ShowCatalogueReply {
   version?: CatalogueVersion;
   /** The catalogue document, as canonical JSON. */
   document: unknown;
+}
+
+/** A customer's legal and contact details. A field that is not set is empty. */
+export interface CustomerProfile {
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The legal name. */
+  name: string;
+  /** The e-mail address. */
+  email: string;
+  /** The lines of the postal address. */
+  address: Array<string>;
+  /** The country, as an ISO 3166 code such as `DE`. */
+  country: string;
+  /** The tax ID, such as a VAT number. */
+  tax_id: string;
+  /** The language of invoices, such as `de`. */
+  language: string;
+  /** Your own data, as a JSON object with string values. */
+  metadata: unknown;
+}
+
+/** The result of a sign-up or a profile change. */
+export interface ProfileReply {
+  /** The outcome: `created`, `changed` or `same` (nothing needed to change). */
+  verdict: string;
+  /** The profile after the request. */
+  profile?: CustomerProfile;
+  /** Warnings about effects that you might not intend. */
+  warnings: Array<string>;
+}
+
+/** A single-account customer to create. */
+export interface CreateCustomerRequestInput {
+  /** The ID of the customer, which is also the ID of its account. It cannot be changed later. */
+  customer: string;
+  /** The legal name. */
+  name?: string;
+  /** The e-mail address. */
+  email?: string;
+  /** The postal address, in up to 8 lines. */
+  address?: Array<string>;
+  /** The country, as an ISO 3166 code such as `DE`. */
+  country?: string;
+  /** The tax ID, such as a VAT number. */
+  tax_id?: string;
+  /** The language of invoices, such as `de`. Translations come from the catalogue's `issuer.words`. */
+  language?: string;
+  /** Your own data, as a JSON object with up to 50 string values. */
+  metadata?: unknown;
+  /** The plan to subscribe to. The subscription has the ID `main`. */
+  plan?: string;
+  /** Decimal number of seats of the plan. Defaults to 1. */
+  seats?: Quantity;
+  /** The name of a contract that the customer shares with others. */
+  contract?: string;
+  /**
+   * The catalogue that prices the customer's usage. Defaults to the only catalogue, or to the only one with the
+   * plan.
+   */
+  catalogue?: string;
+  /**
+   * The day on which the customer's subscriptions start, such as `2026-09-18`. Its month is the first billing
+   * cycle. For a single sign-up, it defaults to today in UTC.
+   */
+  since?: string;
+  /** How billing cycles are closed: `automatic` or `manual`. Defaults to `automatic`. */
+  close?: string;
+  /**
+   * The grace period during which usage is still accepted after a billing cycle ends, such as `36h`. Defaults to
+   * `5d`.
+   */
+  grace?: string;
 }
 
 /** The status of one node. */
@@ -1808,6 +1964,11 @@ export class Api {
     this.#call = call;
   }
 
+  /** Downloads a bill as a file of the media type `accept`. */
+  async billsPrint(customer: string, number: string, format: string, accept: string): Promise<Uint8Array> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/bills/${number}/print`, query: { format }, accept });
+  }
+
   /**
    * Opens a new epoch for a producer that uses sequence numbers. This fences off older writers with the same
    * producer name. Roles: producer.
@@ -1834,6 +1995,107 @@ export class Api {
     producer?: string;
   } = {}): Promise<ListRefusalsReply> {
     return this.#call({ verb: "GET", path: path`/v1/refusals`, query: options });
+  }
+
+  /** Grants a credit, which pays for charges until it is used up or expires. Roles: billing. */
+  async amendmentsGrantCredit(customer: string | number, options: {
+    /** A required idempotency key, which becomes the ID of the contract clause. */
+    id?: string;
+    /** Decimal amount of the credit before tax, in the catalogue's currency. */
+    amount: Quantity;
+    /** The description on the bill. Defaults to `id`. */
+    text?: string;
+    /** The first billing cycle, such as `2026-09`. Defaults to the current cycle. */
+    effective?: string;
+    /** The number of billing cycles after which the credit expires. By default, it never expires. */
+    months?: number;
+    /**
+     * `before` (default) applies the credit before coupons and prepayments. `after` applies it after all discounts
+     * and fees.
+     */
+    stage?: string;
+  }): Promise<GrantReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/credits`, body: options });
+  }
+
+  /**
+   * Grants a coupon, which takes a percentage or an amount off the usage and subscription fees of each billing
+   * cycle. Roles: billing.
+   */
+  async amendmentsGrantCoupon(customer: string | number, options: {
+    /** A required idempotency key, which becomes the ID of the contract clause. */
+    id?: string;
+    /** Decimal percentage to take off, above 0 and up to 100. */
+    percent?: Quantity;
+    /**
+     * Decimal amount to take off in each billing cycle, in the catalogue's currency. An unused part does not carry
+     * over.
+     */
+    amount?: Quantity;
+    /** The description on the bill. Defaults to `id`. */
+    text?: string;
+    /** The first billing cycle, such as `2026-09`. Defaults to the current cycle. */
+    effective?: string;
+    /** The number of billing cycles that the coupon lasts. Defaults to 1. */
+    months?: number;
+    /** If true, the coupon has no end. Cannot be combined with `months`. */
+    forever?: boolean;
+  } = {}): Promise<GrantReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/coupons`, body: options });
+  }
+
+  /**
+   * Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
+   * such a prepayment is billed on a purchase bill. Roles: billing.
+   */
+  async amendmentsTopUp(customer: string | number, options: {
+    /** A required idempotency key, such as an order number. */
+    id?: string;
+    /** Decimal amount to add, in the catalogue's currency. */
+    amount: Quantity;
+    /** The ID of the prepayment clause. Required only if the customer has several. */
+    prepayment?: string;
+  }): Promise<GrantReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/top-ups`, body: options });
+  }
+
+  /**
+   * Makes a prepayment top itself up whenever its balance is low. A customer without a prepayment gets one.
+   * Roles: billing.
+   */
+  async amendmentsSetAutoTopUp(customer: string | number, options: {
+    /** Decimal amount of each top-up, in the catalogue's currency. */
+    amount: Quantity;
+    /** Decimal balance below which a top-up is bought. */
+    below: Quantity;
+    /** The most automatic top-ups in one billing cycle, from 1 to 31. Defaults to 5. */
+    limit?: number;
+    /** The ID of the prepayment clause. Required only if the customer has several. */
+    prepayment?: string;
+  }): Promise<GrantReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/auto-top-up`, body: options });
+  }
+
+  /** Stops the automatic top-ups of a prepayment. Its balance remains. Roles: billing. */
+  async amendmentsStopAutoTopUp(customer: string | number, options: {
+    /** The ID of the prepayment clause. Required only if the customer has several. */
+    prepayment?: string;
+  } = {}): Promise<GrantReply> {
+    return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}/auto-top-up`, query: options });
+  }
+
+  /** Adds an account to a customer's hierarchy. Roles: billing. */
+  async amendmentsAddAccount(customer: string | number, options: {
+    /** The ID of the new account. */
+    id: string;
+    /** One of the customer's payers. Defaults to the payer of the root account. */
+    payer?: string;
+    /** The account's billing group, which is created if it is new. Leave empty for no group. */
+    group?: string;
+    /** The start of the membership. By default, the account is a member from the customer's first billing cycle. */
+    from?: Instant | Date;
+  }): Promise<AddAccountReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/accounts`, body: options });
   }
 
   /** Returns the bills that would be issued if no more usage arrived. Roles: reader, billing, auditor, customer. */
@@ -1908,7 +2170,7 @@ export class Api {
      * The number of seats, as a decimal. Applies to `start` and `change`. Defaults to 1 for `start`, and to the
      * current number for `change`.
      */
-    seats?: string;
+    seats?: Quantity;
     /**
      * How to prorate. `time` charges each plan for its days. `difference` charges the whole period at the new plan.
      * `full` starts a new period. `next` waits for the next period. `change` accepts all four values, and `cancel`
@@ -1957,11 +2219,16 @@ export class Api {
   }
 
   /** Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer. */
-  async billsShow2(customer: string | number, cycle: string | number, options: {
+  async billsShowCycle(customer: string | number, cycle: string | number, options: {
     /** Returns only this payer's bills. Defaults to all payers. */
     payer?: string;
   } = {}): Promise<BillsReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/cycles/${cycle}/bills`, query: options });
+  }
+
+  /** @deprecated Use `billsShowCycle`. */
+  billsShow2(...parameters: Parameters<Api["billsShowCycle"]>): ReturnType<Api["billsShowCycle"]> {
+    return this.billsShowCycle(...parameters);
   }
 
   /** Lists summaries of a customer's issued bills. Roles: reader, billing, auditor, customer. */
@@ -1995,7 +2262,7 @@ export class Api {
   }
 
   /** Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer. */
-  async billsExplain2(customer: string | number, line: string | number, options: {
+  async billsExplainEstimate(customer: string | number, line: string | number, options: {
     /** The payer whose bill to explain. Defaults to the only payer, or to the root account if there are several. */
     payer?: string;
     /**
@@ -2005,6 +2272,11 @@ export class Api {
     cycle?: string;
   } = {}): Promise<ExplainReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/estimate/lines/${line}`, query: options });
+  }
+
+  /** @deprecated Use `billsExplainEstimate`. */
+  billsExplain2(...parameters: Parameters<Api["billsExplainEstimate"]>): ReturnType<Api["billsExplainEstimate"]> {
+    return this.billsExplainEstimate(...parameters);
   }
 
   /** Lists a customer's usage counters for a billing cycle. Roles: reader, billing, auditor, customer. */
@@ -2212,6 +2484,65 @@ export class Api {
     return this.#call({ verb: "POST", path: path`/v1/number-series/resume`, body: options });
   }
 
+  /**
+   * Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
+   * final bills. Otherwise they are issued on that day. Roles: billing.
+   */
+  async offboardingEnd(customer: string | number, options: {
+    /**
+     * The first day without service in the customer's calendar, such as `2026-12-11`. Without it, the customer ends
+     * now: today, or tomorrow if today has to be billed. In both cases the final bills are issued at once.
+     */
+    on?: string;
+    /** If true, withdraws a scheduled end. Cannot be combined with `on`. */
+    withdraw?: boolean;
+  } = {}): Promise<EndCustomerReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/end`, body: options });
+  }
+
+  /**
+   * Deletes a customer that has no usage, bills or payments. Its name and the names of its accounts become
+   * available. Roles: billing.
+   */
+  async offboardingDelete(customer: string | number): Promise<RemovalReply> {
+    return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}` });
+  }
+
+  /**
+   * Creates or updates a customer. Omitted fields keep their values, and a list that you provide replaces the
+   * existing list. Only `catalogue` is required. A new customer's first billing cycle defaults to the current
+   * month. Roles: billing.
+   */
+  async documentsPutCustomer(customer: string | number, documents: Documents, options: {
+    /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
+    job?: string;
+  } = {}): Promise<PutCustomerReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}`, body: documents, mediaType: "application/json", query: options });
+  }
+
+  /** Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor. */
+  async documentsShowCustomer(customer: string | number, options: {
+    /** The maximum number of rows to return, up to 10,000. Defaults to 1,000. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListAccountsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}`, query: options });
+  }
+
+  /** @deprecated Use `documentsShowCustomer`. */
+  documentsListAccounts2(...parameters: Parameters<Api["documentsShowCustomer"]>): ReturnType<Api["documentsShowCustomer"]> {
+    return this.documentsShowCustomer(...parameters);
+  }
+
+  /**
+   * Erases the contact data, payment methods and links of a customer that has ended and has a zero balance. The
+   * response lists the data that remains. Roles: billing.
+   */
+  async offboardingErase(customer: string | number): Promise<RemovalReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/erase`, body: {} });
+  }
+
   /** Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing. */
   async documentsApplyText(documents: Documents, options: {
     /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
@@ -2260,28 +2591,6 @@ export class Api {
     job?: string;
   } = {}): Promise<JobReply> {
     return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/contract`, body: documents, mediaType: "application/json", query: options });
-  }
-
-  /**
-   * Creates or updates a customer. Omitted fields keep their values, and a list that you provide replaces the
-   * existing list. Only `catalogue` is required. A new customer's first billing cycle defaults to the current
-   * month. Roles: billing.
-   */
-  async documentsPutCustomer(customer: string | number, documents: Documents, options: {
-    /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
-    job?: string;
-  } = {}): Promise<PutCustomerReply> {
-    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}`, body: documents, mediaType: "application/json", query: options });
-  }
-
-  /** Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor. */
-  async documentsListAccounts2(customer: string | number, options: {
-    /** The maximum number of rows to return, up to 10,000. Defaults to 1,000. */
-    page_size?: number;
-    /** The `next_page_token` from the previous response. Leave empty for the first page. */
-    page_token?: string;
-  } = {}): Promise<ListAccountsReply> {
-    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}`, query: options });
   }
 
   /**
@@ -2388,8 +2697,125 @@ export class Api {
   }
 
   /** Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor. */
-  async documentsListCatalogues2(name: string | number): Promise<ListCataloguesReply> {
+  async documentsListCatalogueVersions(name: string | number): Promise<ListCataloguesReply> {
     return this.#call({ verb: "GET", path: path`/v1/catalogues/${name}/versions` });
+  }
+
+  /** @deprecated Use `documentsListCatalogueVersions`. */
+  documentsListCatalogues2(...parameters: Parameters<Api["documentsListCatalogueVersions"]>): ReturnType<Api["documentsListCatalogueVersions"]> {
+    return this.documentsListCatalogueVersions(...parameters);
+  }
+
+  /**
+   * Creates a customer with its profile and plan, atomically. Repeating the request changes nothing, also on a
+   * later day. The request is rejected if the customer exists with other details. Roles: billing.
+   */
+  async profilesCreate(options: {
+    /** The ID of the customer, which is also the ID of its account. It cannot be changed later. */
+    customer: string;
+    /** The legal name. */
+    name?: string;
+    /** The e-mail address. */
+    email?: string;
+    /** The postal address, in up to 8 lines. */
+    address?: Array<string>;
+    /** The country, as an ISO 3166 code such as `DE`. */
+    country?: string;
+    /** The tax ID, such as a VAT number. */
+    tax_id?: string;
+    /** The language of invoices, such as `de`. Translations come from the catalogue's `issuer.words`. */
+    language?: string;
+    /** Your own data, as a JSON object with up to 50 string values. */
+    metadata?: unknown;
+    /** The plan to subscribe to. The subscription has the ID `main`. */
+    plan?: string;
+    /** Decimal number of seats of the plan. Defaults to 1. */
+    seats?: Quantity;
+    /** The name of a contract that the customer shares with others. */
+    contract?: string;
+    /**
+     * The catalogue that prices the customer's usage. Defaults to the only catalogue, or to the only one with the
+     * plan.
+     */
+    catalogue?: string;
+    /**
+     * The day on which the customer's subscriptions start, such as `2026-09-18`. Its month is the first billing
+     * cycle. For a single sign-up, it defaults to today in UTC.
+     */
+    since?: string;
+    /** How billing cycles are closed: `automatic` or `manual`. Defaults to `automatic`. */
+    close?: string;
+    /**
+     * The grace period during which usage is still accepted after a billing cycle ends, such as `36h`. Defaults to
+     * `5d`.
+     */
+    grace?: string;
+  }): Promise<ProfileReply> {
+    return this.#call({ verb: "POST", path: path`/v1/signups`, body: options });
+  }
+
+  /**
+   * Creates up to 10,000 customers with their profiles and plans. The response has a result for each row.
+   * Importing the same rows again has no effect. Roles: billing.
+   */
+  async profilesImport(options: {
+    /** The default `catalogue` of the rows. */
+    catalogue?: string;
+    /** The default `since` of the rows. Required unless every row has its own. */
+    since?: string;
+    /** The default `close` of the rows. */
+    close?: string;
+    /** The default `grace` of the rows. */
+    grace?: string;
+    /** The standard contracts that the rows refer to, as JSON or YAML texts. */
+    contracts?: Array<string>;
+    /** The customers to create. */
+    rows?: Array<CreateCustomerRequestInput>;
+  } = {}): Promise<SignUpReply> {
+    return this.#call({ verb: "POST", path: path`/v1/signups/bulk`, body: options });
+  }
+
+  /** Retrieves a customer's profile. Roles: reader, billing, auditor. */
+  async profilesShow(customer: string | number): Promise<CustomerProfile> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/profile` });
+  }
+
+  /**
+   * Changes a customer's profile, starting with its next bill. Omitted fields keep their values, and an empty
+   * string removes a value. Roles: billing.
+   */
+  async profilesUpdate(customer: string | number, options: {
+    /** The legal name. */
+    name?: string;
+    /** The e-mail address. */
+    email?: string;
+    /** The whole postal address, in up to 8 lines. An empty list keeps the address, and one empty line removes it. */
+    address?: Array<string>;
+    /** The country, as an ISO 3166 code such as `DE`. */
+    country?: string;
+    /** The tax ID, such as a VAT number. */
+    tax_id?: string;
+    /** The language of invoices, such as `de`. */
+    language?: string;
+    /** The metadata keys to change, as a JSON object. An empty string or null removes a key. */
+    metadata?: unknown;
+  } = {}): Promise<ProfileReply> {
+    return this.#call({ verb: "PATCH", path: path`/v1/customers/${customer}/profile`, body: options });
+  }
+
+  /**
+   * Finds customers by ID, name, e-mail address or tax ID, ignoring case and accents. Roles: reader, billing,
+   * auditor.
+   */
+  async profilesSearch(options: {
+    /** The words to look for. A customer matches if its details contain all of them. If empty, all customers match. */
+    query?: string;
+    /** The maximum number of customers to return, up to 10,000. Defaults to 1,000. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListAccountsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/search/customers`, query: options });
   }
 
   /** Returns the health of the cluster's nodes and shards. Roles: operator, auditor. */
@@ -2556,8 +2982,13 @@ export class Api {
    * Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
    * and the dunning level. Roles: reader, billing, auditor, customer.
    */
-  async paymentsListPayers2(customer: string | number, payer: string | number): Promise<PayersReply> {
+  async paymentsShowPayer(customer: string | number, payer: string | number): Promise<PayersReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/payers/${payer}` });
+  }
+
+  /** @deprecated Use `paymentsShowPayer`. */
+  paymentsListPayers2(...parameters: Parameters<Api["paymentsShowPayer"]>): ReturnType<Api["paymentsShowPayer"]> {
+    return this.paymentsShowPayer(...parameters);
   }
 
   /**

@@ -47,6 +47,27 @@ class ListRefusalsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class GrantReply:
+    """The credit, coupon or prepayment after a request."""
+
+    verdict: str
+    clause: str
+    effective: str
+    until: str
+    amount: Decimal | None = None
+    warnings: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AddAccountReply:
+    """The account after a request to add it."""
+
+    verdict: str
+    id: str
+    payer: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Version:
     """Identifies one version of a catalogue or contract."""
 
@@ -156,6 +177,18 @@ class BillDetail:
 
 
 @dataclass(frozen=True, kw_only=True)
+class BillProfile:
+    """The profile fields that an invoice shows. For an empty field, it shows the value from the contract's
+    `bill_to`."""
+
+    name: str
+    address: list[str]
+    country: str
+    tax_id: str
+    language: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Bill:
     """An issued or estimated bill, consisting of a body and its metadata."""
 
@@ -167,6 +200,7 @@ class Bill:
     detail: BillDetail | None = None
     kind: str
     invoice_number: str
+    profile: BillProfile | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -408,6 +442,7 @@ class OverviewRow:
     bill: str
     unpriced_records: int
     problem: str
+    name: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -481,6 +516,34 @@ class FindNumberReply:
     customer: str
     payer: str
     cycle: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class EndCustomerReply:
+    """The result of ending a customer."""
+
+    state: str
+    ends_on: str
+    last_cycle: str
+    bills: list[BillSummary]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RetainedData:
+    """Data that remains after a customer is deleted or erased."""
+
+    place: str
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class RemovalReply:
+    """The result of deleting or erasing a customer."""
+
+    verdict: str
+    payment_methods: int
+    links: int
+    remains: list[RetainedData]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -624,6 +687,8 @@ class Hierarchy:
     contract: Version | None = None
     cycles: list[Cycle]
     first_cycle: str
+    name: str
+    email: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -782,6 +847,29 @@ class ShowCatalogueReply:
 
     version: CatalogueVersion | None = None
     document: Any
+
+
+@dataclass(frozen=True, kw_only=True)
+class CustomerProfile:
+    """A customer's legal and contact details. A field that is not set is empty."""
+
+    customer: str
+    name: str
+    email: str
+    address: list[str]
+    country: str
+    tax_id: str
+    language: str
+    metadata: Any
+
+
+@dataclass(frozen=True, kw_only=True)
+class ProfileReply:
+    """The result of a sign-up or a profile change."""
+
+    verdict: str
+    profile: CustomerProfile | None = None
+    warnings: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1283,6 +1371,33 @@ class Api:
         producer, reader, billing, operator, auditor."""
         return decode(ListRefusalsReply, self._call("GET", "/v1/refusals", {}, {"producer": producer}))
 
+    def amendments_grant_credit(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, text: str | None = None, effective: str | None = None, months: int | None = None, stage: str | None = None) -> GrantReply:
+        """Grants a credit, which pays for charges until it is used up or expires. Roles: billing."""
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/credits", {"customer": customer}, {}, {"id": id, "amount": amount, "text": text, "effective": effective, "months": months, "stage": stage}))
+
+    def amendments_grant_coupon(self, customer: str | int, *, id: str | None = None, percent: Decimal | None = None, amount: Decimal | None = None, text: str | None = None, effective: str | None = None, months: int | None = None, forever: bool | None = None) -> GrantReply:
+        """Grants a coupon, which takes a percentage or an amount off the usage and subscription fees of each billing
+        cycle. Roles: billing."""
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/coupons", {"customer": customer}, {}, {"id": id, "percent": percent, "amount": amount, "text": text, "effective": effective, "months": months, "forever": forever}))
+
+    def amendments_top_up(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, prepayment: str | None = None) -> GrantReply:
+        """Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
+        such a prepayment is billed on a purchase bill. Roles: billing."""
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/top-ups", {"customer": customer}, {}, {"id": id, "amount": amount, "prepayment": prepayment}))
+
+    def amendments_set_auto_top_up(self, customer: str | int, *, amount: Decimal | None = None, below: Decimal | None = None, limit: int | None = None, prepayment: str | None = None) -> GrantReply:
+        """Makes a prepayment top itself up whenever its balance is low. A customer without a prepayment gets one.
+        Roles: billing."""
+        return decode(GrantReply, self._call("PUT", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {}, {"amount": amount, "below": below, "limit": limit, "prepayment": prepayment}))
+
+    def amendments_stop_auto_top_up(self, customer: str | int, *, prepayment: str | None = None) -> GrantReply:
+        """Stops the automatic top-ups of a prepayment. Its balance remains. Roles: billing."""
+        return decode(GrantReply, self._call("DELETE", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {"prepayment": prepayment}))
+
+    def amendments_add_account(self, customer: str | int, *, id: str | None = None, payer: str | None = None, group: str | None = None, from_: datetime | None = None) -> AddAccountReply:
+        """Adds an account to a customer's hierarchy. Roles: billing."""
+        return decode(AddAccountReply, self._call("POST", "/v1/customers/{customer}/accounts", {"customer": customer}, {}, {"id": id, "payer": payer, "group": group, "from": from_}))
+
     def bills_estimate(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, pro_forma: str | None = None) -> BillsReply:
         """Returns the bills that would be issued if no more usage arrived. Roles: reader, billing, auditor,
         customer."""
@@ -1305,7 +1420,7 @@ class Api:
         idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
-    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: str | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None) -> SubscriptionReply:
+    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: Decimal | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None) -> SubscriptionReply:
         """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan. Set `dry_run` to preview the
         cost. Repeating a request has no further effect. Roles: billing."""
         return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment}))
@@ -1319,9 +1434,11 @@ class Api:
         """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/bills/{number}", {"customer": customer, "number": number}, {"payer": payer}))
 
-    def bills_show_2(self, customer: str | int, cycle: str | int, *, payer: str | None = None) -> BillsReply:
+    def bills_show_cycle(self, customer: str | int, cycle: str | int, *, payer: str | None = None) -> BillsReply:
         """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/cycles/{cycle}/bills", {"customer": customer, "cycle": cycle}, {"payer": payer}))
+
+    bills_show_2 = bills_show_cycle
 
     def bills_list(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListBillsReply:
         """Lists summaries of a customer's issued bills. Roles: reader, billing, auditor, customer."""
@@ -1331,9 +1448,11 @@ class Api:
         """Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/bills/{number}/lines/{line}", {"customer": customer, "number": number, "line": line}, {"payer": payer, "cycle": cycle}))
 
-    def bills_explain_2(self, customer: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
+    def bills_explain_estimate(self, customer: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
         """Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/estimate/lines/{line}", {"customer": customer, "line": line}, {"payer": payer, "cycle": cycle}))
+
+    bills_explain_2 = bills_explain_estimate
 
     def bills_get_usage(self, customer: str | int, *, cycle: str | None = None, account: str | None = None, page_size: int | None = None, page_token: str | None = None) -> GetUsageReply:
         """Lists a customer's usage counters for a billing cycle. Roles: reader, billing, auditor, customer."""
@@ -1399,6 +1518,33 @@ class Api:
         Repeating the request changes nothing. Roles: billing, operator."""
         return decode(NumberSeriesReply, self._call("POST", "/v1/number-series/resume", {}, {}, {"last": last, "others_unchanged": others_unchanged}))
 
+    def offboarding_end(self, customer: str | int, *, on: str | None = None, withdraw: bool | None = None) -> EndCustomerReply:
+        """Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
+        final bills. Otherwise they are issued on that day. Roles: billing."""
+        return decode(EndCustomerReply, self._call("POST", "/v1/customers/{customer}/end", {"customer": customer}, {}, {"on": on, "withdraw": withdraw}))
+
+    def offboarding_delete(self, customer: str | int) -> RemovalReply:
+        """Deletes a customer that has no usage, bills or payments. Its name and the names of its accounts become
+        available. Roles: billing."""
+        return decode(RemovalReply, self._call("DELETE", "/v1/customers/{customer}", {"customer": customer}, {}))
+
+    def documents_put_customer(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> PutCustomerReply:
+        """Creates or updates a customer. Omitted fields keep their values, and a list that you provide replaces the
+        existing list. Only `catalogue` is required. A new customer's first billing cycle defaults to the current month.
+        Roles: billing."""
+        return decode(PutCustomerReply, self._call("PUT", "/v1/customers/{customer}", {"customer": customer}, {"job": job}, document, "application/json"))
+
+    def documents_show_customer(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
+        """Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor."""
+        return decode(ListAccountsReply, self._call("GET", "/v1/customers/{customer}", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
+
+    documents_list_accounts_2 = documents_show_customer
+
+    def offboarding_erase(self, customer: str | int) -> RemovalReply:
+        """Erases the contact data, payment methods and links of a customer that has ended and has a zero balance. The
+        response lists the data that remains. Roles: billing."""
+        return decode(RemovalReply, self._call("POST", "/v1/customers/{customer}/erase", {"customer": customer}, {}, {}))
+
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job}, document, "application/json"))
@@ -1420,16 +1566,6 @@ class Api:
         """Applies a new version of a customer's contract. The document can omit `kind` and `customer`. Roles:
         billing."""
         return decode(JobReply, self._call("PUT", "/v1/customers/{customer}/contract", {"customer": customer}, {"job": job}, document, "application/json"))
-
-    def documents_put_customer(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> PutCustomerReply:
-        """Creates or updates a customer. Omitted fields keep their values, and a list that you provide replaces the
-        existing list. Only `catalogue` is required. A new customer's first billing cycle defaults to the current month.
-        Roles: billing."""
-        return decode(PutCustomerReply, self._call("PUT", "/v1/customers/{customer}", {"customer": customer}, {"job": job}, document, "application/json"))
-
-    def documents_list_accounts_2(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
-        """Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor."""
-        return decode(ListAccountsReply, self._call("GET", "/v1/customers/{customer}", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
 
     def documents_sign_up(self, document: dict | list | str, *, job: str | None = None) -> SignUpReply:
         """Creates or updates up to 1,000 customers. Send one JSON object per line, with the same fields as for a single
@@ -1470,9 +1606,35 @@ class Api:
         """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
         return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues", {}, {}))
 
-    def documents_list_catalogues_2(self, name: str | int) -> ListCataloguesReply:
+    def documents_list_catalogue_versions(self, name: str | int) -> ListCataloguesReply:
         """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
         return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues/{name}/versions", {"name": name}, {}))
+
+    documents_list_catalogues_2 = documents_list_catalogue_versions
+
+    def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None) -> ProfileReply:
+        """Creates a customer with its profile and plan, atomically. Repeating the request changes nothing, also on a
+        later day. The request is rejected if the customer exists with other details. Roles: billing."""
+        return decode(ProfileReply, self._call("POST", "/v1/signups", {}, {}, {"customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata, "plan": plan, "seats": seats, "contract": contract, "catalogue": catalogue, "since": since, "close": close, "grace": grace}))
+
+    def profiles_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
+        """Creates up to 10,000 customers with their profiles and plans. The response has a result for each row.
+        Importing the same rows again has no effect. Roles: billing."""
+        return decode(SignUpReply, self._call("POST", "/v1/signups/bulk", {}, {}, {"catalogue": catalogue, "since": since, "close": close, "grace": grace, "contracts": contracts, "rows": rows}))
+
+    def profiles_show(self, customer: str | int) -> CustomerProfile:
+        """Retrieves a customer's profile. Roles: reader, billing, auditor."""
+        return decode(CustomerProfile, self._call("GET", "/v1/customers/{customer}/profile", {"customer": customer}, {}))
+
+    def profiles_update(self, customer: str | int, *, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None) -> ProfileReply:
+        """Changes a customer's profile, starting with its next bill. Omitted fields keep their values, and an empty
+        string removes a value. Roles: billing."""
+        return decode(ProfileReply, self._call("PATCH", "/v1/customers/{customer}/profile", {"customer": customer}, {}, {"name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata}))
+
+    def profiles_search(self, *, query: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
+        """Finds customers by ID, name, e-mail address or tax ID, ignoring case and accents. Roles: reader, billing,
+        auditor."""
+        return decode(ListAccountsReply, self._call("GET", "/v1/search/customers", {}, {"query": query, "page_size": page_size, "page_token": page_token}))
 
     def cluster_status(self) -> StatusReply:
         """Returns the health of the cluster's nodes and shards. Roles: operator, auditor."""
@@ -1543,10 +1705,12 @@ class Api:
         and the dunning level. Roles: reader, billing, auditor, customer."""
         return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers", {"customer": customer}, {}))
 
-    def payments_list_payers_2(self, customer: str | int, payer: str | int) -> PayersReply:
+    def payments_show_payer(self, customer: str | int, payer: str | int) -> PayersReply:
         """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
         and the dunning level. Roles: reader, billing, auditor, customer."""
         return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers/{payer}", {"customer": customer, "payer": payer}, {}))
+
+    payments_list_payers_2 = payments_show_payer
 
     def payments_set_payer(self, customer: str | int, payer: str | int, *, terms: str | None = None, step: str | None = None) -> PayerReply:
         """Changes a payer's collection policy, or advances the payer to a dunning level that requires manual action.

@@ -382,6 +382,30 @@ describe("the console", { skip }, () => {
     await page.getByText("healthy").waitFor({ timeout: 90_000 });
   });
 
+  visit("a customer signs up with a plan, is found without accents, and gets a new address", async (page, go) => {
+    await go("customers?q=zoe");
+    await button(page, "New customer…").click();
+    await page.getByLabel("Customer ID").fill("cus_1");
+    await page.getByLabel("Legal name").fill("Zoë <b>GmbH");
+    await page.getByLabel("Tax ID").fill("DE1");
+    await page.getByLabel("Plan").selectOption({ index: 1 });
+    assert.deepEqual(await look(page, "sign-up"), []);
+    await button(page, "Create customer").click();
+    await page.getByText("was created").waitFor();
+    await button(page, "Dismiss").click();
+    await page.getByRole("cell", { name: "Zoë <b>GmbH" }).waitFor();
+
+    await go("customers/cus_1?tab=profile");
+    await button(page, "Edit…").click();
+    await page.getByLabel("Postal address").fill("Kai 1\nHamburg");
+    await page.getByLabel("Tax ID").fill("");
+    await button(page, "Save profile").click();
+    await page.getByText("The profile was saved").waitFor();
+    const { name, address, tax_id } = await town.call("/v1/customers/cus_1/profile");
+    assert.deepEqual([name, address, tax_id], ["Zoë <b>GmbH", ["Kai 1", "Hamburg"], ""]);
+    assert.equal((await town.call("/v1/customers/cus_1/subscriptions")).phases[0].id, "main");
+  });
+
   test("a wrong token is told, and a right one leads to the page that was asked for", async () => {
     const page = await newPage(browser, town);
     await page.goto(`${town.url}/#/customers/acme`);

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::document::{ClauseDocument, ContractDocument};
 use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
+use super::shared::document::TAX_RATES_CLAUSE;
 use super::terms::{Clause, Mechanism};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -129,8 +130,9 @@ fn grant(document: &mut ContractDocument, clause: ClauseDocument) {
     document.clauses.push(clause);
 }
 
+/// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
 fn has_clause(clauses: &[Clause], id: &str) -> bool {
-    clauses.iter().any(|own| own.id.as_str() == id)
+    id == TAX_RATES_CLAUSE || clauses.iter().any(|own| own.id.as_str() == id)
 }
 
 /// The prepayment that a request means. A new one is opened only if none is in force, so a typo cannot open a second.

@@ -11,7 +11,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use super::{jobs, texts};
 use crate::api::wire;
 use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
+use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 
 const JOB_WAIT_MS: u32 = 20_000;
@@ -32,6 +32,8 @@ pub async fn add(
     let verdict = if hierarchy.account(&id).is_some() { "same" } else { "created" };
     let reply = AddAccountReply { verdict: verdict.to_owned(), id: request.id, payer: payer.to_string() };
     let from = request.from_ns.map(Timestamp);
+    let joins = from.unwrap_or_else(|| caller::now(context));
+    hierarchy.check_before_end("the new account", hierarchy.calendar.local(joins))?;
     let row = AccountDocument { id, payer: Some(payer), group, from, until: None, since: None };
     let json = texts::on_worker(context, move || partial_document(&hierarchy, row)).await?.canonical().into();
 

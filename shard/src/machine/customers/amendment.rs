@@ -253,6 +253,7 @@ fn check_upgraded(machine: u32) -> Result<(), Refusal> {
 
 /// A grant starts in an open cycle that the newest contract governs. A credit or a coupon `can_wait` for such a cycle.
 fn check_grant_cycle(row: &RootRow, first: CycleId, can_wait: bool, until: Option<CycleId>) -> Result<(), Refusal> {
+    row.hierarchy.check_before_end("the grant", row.hierarchy.calendar.start(first))?;
     let (root, earliest) = (&row.hierarchy.root, row.next_effective());
     if let Some(until) = until.filter(|until| *until <= first.max(earliest)) {
         let detail = format!("the contract of customer '{root}' ends before cycle {until}; apply a new contract first");

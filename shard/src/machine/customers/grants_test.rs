@@ -150,6 +150,7 @@ fn a_request_that_cannot_take_effect_as_asked_is_rejected() {
     for (request, reason) in [
         (credit("sorry", "11"), Reason::VersionConflict),
         (credit("vat", "10"), Reason::VersionConflict),
+        (credit("tax-rates", "10"), Reason::VersionConflict),
         (credit("spent", "10"), Reason::VersionConflict),
         (top_up("order", "11"), Reason::VersionConflict),
         (top_up("new", "1000000000000000"), Reason::InvalidDocument),

@@ -116,7 +116,7 @@ impl RootRow {
     /// Its name and current cycle, if a prepayment may top itself up now.
     fn top_up_check(&self, now: Timestamp) -> Option<(AccountId, CycleId)> {
         let cycle = self.cycles.calendar.cycle_at(now);
-        let is_open = self.halted.is_none() && cycle >= self.cycles.open;
+        let is_open = self.halted.is_none() && cycle >= self.cycles.open && self.hierarchy.end_reached(now).is_none();
         (is_open && self.contract_at(cycle)?.automatic.top_ups).then(|| (self.hierarchy.root.clone(), cycle))
     }
 

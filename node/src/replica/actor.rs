@@ -17,27 +17,25 @@ use reckoner_client::task;
 use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine, Position};
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
-use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::apply;
 use reckoner_shard::machine::codec::{self, Entry};
 use reckoner_shard::machine::command::{self, Command, Effect, UndonePart};
 use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::due::{Due, SpendChecks, Threshold};
 use reckoner_shard::machine::epochs::Epochs;
-use reckoner_shard::machine::level_outbox::LevelRecord;
 use reckoner_shard::machine::limits::Limit;
-use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::machine::totals::Totals;
-use reckoner_shard::usage::id_runs::IdRun;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
+use super::due_work::find_due;
+pub use super::due_work::{DueNow, DueQuestion};
 use super::folds::{Doubt, Folds};
 use super::plain_folds::PlainFolds;
 use super::registry::ReplicaRegistry;
@@ -81,33 +79,6 @@ pub enum Message {
     Totals { reply: oneshot::Sender<Totals> },
     /// What is due.
     Due { question: DueQuestion, reply: oneshot::Sender<DueNow> },
-}
-
-/// What a leader asks with each look.
-pub struct DueQuestion {
-    pub now: Timestamp,
-    /// Steps at most.
-    pub max: usize,
-    /// Bills that were listed before are listed again for these hierarchies, and in a sweep for all.
-    pub again: Vec<AccountId>,
-    pub is_sweep: bool,
-    pub with_thresholds: bool,
-}
-
-/// What a leader has to do.
-pub struct DueNow {
-    pub due: Vec<Due>,
-    pub plain: Vec<PlainDue>,
-    pub thresholds: Vec<Threshold>,
-    /// Customers whose prepayments may be low, each with its current cycle.
-    pub top_ups: Vec<(AccountId, CycleId)>,
-    /// Levels that end where their accounts were, and records that begin them where those are now.
-    pub levels: (Vec<Command>, Vec<LevelRecord>),
-    /// Version of the machine.
-    pub machine: u32,
-    /// When the retention period began for the run of record ids that expires first.
-    pub ids_retained_from: Option<Timestamp>,
-    pub may_need_numbers: bool,
 }
 
 /// A view with the place in the log that it contains.
@@ -196,7 +167,7 @@ impl Actor for ShardActor {
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
             Message::Inspect(look) => look(&owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
-            Message::Due { question, reply } => drop(reply.send(owned.due(question))),
+            Message::Due { question, reply } => drop(reply.send(find_due(&mut owned.state, question))),
         }
         Ok(())
     }
@@ -434,18 +405,6 @@ impl ActorState {
                 self.parts.checks.begin(read.view, read.position.index);
             }
         }
-    }
-
-    fn due(&mut self, DueQuestion { now, max, again, is_sweep, with_thresholds }: DueQuestion) -> DueNow {
-        let state = &mut self.state;
-        again.iter().for_each(|root| state.look_again(root));
-        let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
-        let SpendChecks { thresholds, top_ups } =
-            if with_thresholds { state.spend_checks(now) } else { SpendChecks::default() };
-        let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
-        let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
-        let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
-        DueNow { due, plain, thresholds, top_ups, levels, machine, ids_retained_from, may_need_numbers }
     }
 
     fn read(&mut self, slots: Option<&[Slot]>) -> Read {

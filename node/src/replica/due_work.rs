@@ -1,0 +1,51 @@
+//! Finds the work that is due in a shard, for its leader.
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::due::{Due, SpendChecks, Threshold};
+use reckoner_shard::machine::level_outbox::LevelRecord;
+use reckoner_shard::machine::plain_close::PlainDue;
+use reckoner_shard::machine::state::State;
+use reckoner_shard::usage::id_runs::IdRun;
+
+/// The parameters of one check.
+pub struct DueQuestion {
+    pub now: Timestamp,
+    /// Steps at most.
+    pub max: usize,
+    /// Bills that were listed before are listed again for these hierarchies, and in a sweep for all.
+    pub again: Vec<AccountId>,
+    pub is_sweep: bool,
+    pub with_thresholds: bool,
+}
+
+/// The work that a leader has to start.
+pub struct DueNow {
+    pub due: Vec<Due>,
+    pub plain: Vec<PlainDue>,
+    pub thresholds: Vec<Threshold>,
+    /// Customers whose prepayments may be low, each with its current cycle.
+    pub top_ups: Vec<(AccountId, CycleId)>,
+    /// Levels that end where their accounts were, and records that begin them where those are now.
+    pub levels: (Vec<Command>, Vec<LevelRecord>),
+    /// Version of the machine.
+    pub machine: u32,
+    /// When the retention period began for the run of record ids that expires first.
+    pub ids_retained_from: Option<Timestamp>,
+    pub may_need_numbers: bool,
+}
+
+pub(super) fn find_due(
+    state: &mut State,
+    DueQuestion { now, max, again, is_sweep, with_thresholds }: DueQuestion,
+) -> DueNow {
+    again.iter().for_each(|root| state.look_again(root));
+    let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
+    let SpendChecks { thresholds, top_ups } =
+        if with_thresholds { state.spend_checks(now) } else { SpendChecks::default() };
+    let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
+    let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
+    let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
+    DueNow { due, plain, thresholds, top_ups, levels, machine, ids_retained_from, may_need_numbers }
+}

@@ -131,3 +131,33 @@ fn settings_come_from_where_the_page_says() {
 fn json_has_the_fields_that_the_page_shows() {
     check_page("docs/reference/json.md", Comparison::Lines);
 }
+
+#[test]
+fn a_customer_signs_up_with_a_profile() {
+    check_page("docs/customers/profiles.md", Comparison::Lines);
+}
+
+#[test]
+fn a_tax_rate_changes_for_all_customers() {
+    check_page("docs/customers/shared-terms.md", Comparison::Lines);
+}
+
+#[test]
+fn credits_coupons_and_top_ups_are_granted() {
+    check_page("docs/customers/grants.md", Comparison::Lines);
+}
+
+#[test]
+fn usage_in_a_trial_is_free() {
+    check_page("docs/customers/trials.md", Comparison::Lines);
+}
+
+#[test]
+fn a_meter_changes_and_counts_users() {
+    check_page("docs/customers/meters.md", Comparison::Lines);
+}
+
+#[test]
+fn a_customer_is_ended_and_erased() {
+    check_page("docs/customers/leaving.md", Comparison::Lines);
+}

@@ -351,6 +351,7 @@ pub fn hierarchy(context: &Context, view: &View, root: &AccountId, shard: ShardI
             version: version.version,
             hash: version.hash.to_vec().into(),
         }),
+        ends_on: tree.ends_on.map(|day| day.date().to_string()).unwrap_or_default(),
         first_cycle: cycles.first.to_string(),
         cycles: cycles_out(&tree, &cycles, now),
     })

@@ -75,6 +75,8 @@ struct HierarchyRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     contract: Option<String>,
     cycles: Vec<CycleRow>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    ends_on: String,
 }
 
 #[derive(Serialize)]
@@ -116,6 +118,7 @@ fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
     HierarchyRow {
         customer: hierarchy.customer.clone(),
         name: hierarchy.name.clone(),
+        ends_on: hierarchy.ends_on.clone(),
         email: hierarchy.email.clone(),
         catalogue: hierarchy.catalogue.clone(),
         currency: hierarchy.currency.clone(),
@@ -203,7 +206,9 @@ pub(super) async fn list(
 fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
     let has_names = customers.iter().any(|row| !row.name.is_empty());
     let rows = customers.into_iter().map(|row| {
-        let cycles: Vec<String> = row.cycles.iter().map(|cycle| format!("{} {}", cycle.cycle, cycle.state)).collect();
+        let end = (!row.ends_on.is_empty()).then(|| format!("end date {}", row.ends_on));
+        let cycles =
+            Vec::from_iter(row.cycles.iter().map(|cycle| format!("{} {}", cycle.cycle, cycle.state)).chain(end));
         let mut cells = vec![
             row.customer,
             row.catalogue,

@@ -161,8 +161,10 @@ async fn prepare(
     let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
     let priced = workers::run(context.workers.as_ref(), move || {
         let amendment = view.amend(&root, &request, blobs.as_ref())?;
-        let before = view.contracts(&root)?.last().map(|version| version.compile()).transpose()?;
-        let preview = preview(&source, &catalogue, [before.as_ref(), Some(&amendment.contract)], (&id, day, cycle));
+        let row = view.root(&root)?.row();
+        let before = row.terms_with(row.contracts.last().map(|own| &*own.document), cycle, &catalogue)?;
+        let after = row.terms_with(Some(&amendment.document), cycle, &catalogue)?;
+        let preview = preview(&source, &catalogue, [before.as_ref(), after.as_ref()], (&id, day, cycle));
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
         let Preview { due, estimates, currency, .. } = preview;
         let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);

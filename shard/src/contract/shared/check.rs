@@ -102,6 +102,8 @@ fn check_within(terms: &SharedTerms, catalogue: Option<&Catalogue>, work: &Work)
     if terms.kind == SharedKind::TaxRates {
         // The rates are at the top of their document, not in `clauses[0]`.
         found.iter_mut().for_each(|problem| drop(problem.path.drain(..problem.path.len().min(2))));
+        // The clause lacks the conditions, so its warnings about unreachable rates do not hold.
+        found.retain(|problem| problem.is_error() || !matches!(problem.path[..], [_, PathPart::Index(_)]));
     }
     [problems.into_vec(), found].concat()
 }

@@ -169,7 +169,8 @@ impl State {
         // The version must not change the prices of a closed cycle. A customer's last cycle can close early, so it
         // keeps the version of its cutoff and does not block other customers.
         let open = |row: &Root| row.open().min(row.last().unwrap_or(CycleId::LAST));
-        let closed = self.customers(name, version).filter(|row| version.effective < open(row));
+        let has_closed = |row: &Root| row.first() < open(row) || self.machine == FIRST_MACHINE;
+        let closed = self.customers(name, version).filter(|row| version.effective < open(row) && has_closed(row));
         let closed: Vec<(CycleId, &str)> = closed.map(|row| (open(row), row.name().as_str())).collect();
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();

@@ -1,7 +1,7 @@
 //! The state that links a customer to the shared terms of its catalogue.
 
 use super::root_row::{ContractVersion, RootRow};
-use crate::base::refusal::{Reason, Refusal};
+use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::Inputs;
@@ -45,13 +45,28 @@ impl RootRow {
     pub(in crate::machine) fn merged_contract(
         &self,
         cycle: CycleId,
-        own: (Option<&ContractVersion>, Residence),
+        (own, residence): (Option<&ContractVersion>, Residence),
         catalogue: &Catalogue,
     ) -> Result<Option<Contract>, Refusal> {
         if catalogue.shared.is_empty() {
             return Ok(None);
         }
-        self.with_source(cycle, own, &catalogue.shared, |source| source.compile())
+        self.with_source(cycle, (own.map(|own| &*own.document), residence), &catalogue.shared, |source| {
+            source.compile()
+        })
+    }
+
+    /// The terms that a canonical contract, or the lack of one, would give the customer in an open cycle.
+    pub fn terms_with(
+        &self,
+        own: Option<&[u8]>,
+        cycle: CycleId,
+        catalogue: &Catalogue,
+    ) -> Result<Option<Contract>, Refusal> {
+        self.with_source(cycle, (own, self.residence), &catalogue.shared, |source| match source.compile()? {
+            None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
+            merged => Ok(merged),
+        })
     }
 
     /// The contract that a cycle has under some inputs, with any `shared` terms.
@@ -62,7 +77,7 @@ impl RootRow {
         shared: &[SharedTerms],
     ) -> Result<Option<ContractDocument>, Refusal> {
         let own = self.contracts.iter().find(|own| inputs.contract.is_some_and(|(version, _)| version == own.version));
-        self.with_source(cycle, (own, inputs.residence), shared, |source| {
+        self.with_source(cycle, (own.map(|own| &*own.document), inputs.residence), shared, |source| {
             Ok(source.merge()?.map(|(document, _)| document).or_else(|| source.own.cloned()))
         })
     }
@@ -70,12 +85,12 @@ impl RootRow {
     fn with_source<T>(
         &self,
         cycle: CycleId,
-        (own, residence): (Option<&ContractVersion>, Residence),
+        (own, residence): (Option<&[u8]>, Residence),
         shared: &[SharedTerms],
         read: impl FnOnce(TermsSource<'_>) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let unreadable = |error| Refusal::new(Reason::InvalidDocument, format!("a contract cannot be read: {error}"));
-        let own = own.map(|own| ContractDocument::from_json(&own.document)).transpose().map_err(unreadable)?;
+        let own = own.map(ContractDocument::from_json).transpose().map_err(unreadable)?;
         let (customer, first, own) = (&self.hierarchy.root, self.hierarchy.first, own.as_ref());
         read(TermsSource { customer, first, cycle, own, shared, basis: &self.terms_basis(own, residence) })
     }

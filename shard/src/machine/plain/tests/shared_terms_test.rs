@@ -149,3 +149,13 @@ fn versions_that_would_be_ignored_are_rejected() {
         assert!(problems.iter().any(|own| own.is_error() && own.message.contains(part)), "{part}: {problems:?}");
     }
 }
+
+#[test]
+fn only_a_closed_cycle_blocks_a_version() {
+    let mut node = TestNode::new();
+    node.import("c0", Some(&standard("", FEE)));
+    node.share("2024-08", 3, json!([tax_rates("2024-08", "22")])).unwrap();
+    node.close("2024-09");
+    assert_eq!(node.payables("c0", "2024-09"), ["36.6"]);
+    assert_eq!(node.share("2024-08", 4, json!([tax_rates("2024-08", "24")])), Err(Reason::EffectiveTooEarly));
+}

@@ -60,18 +60,22 @@ async fn corrected_contract(
     let read = move || {
         let replaced =
             versions.iter().rfind(|own| own.effective <= cycle).filter(|own| own.until.is_none_or(|end| cycle < end));
-        let defaults = match replaced.and_then(|own| ContractDocument::from_json(&own.document).ok()) {
+        let replaced = replaced.and_then(|own| ContractDocument::from_json(&own.document).ok());
+        let defaults = match &replaced {
             Some(own) => {
                 json!({ "effective": own.effective, "extends": own.extends, "subscriptions": own.subscriptions })
             }
             None => json!({ "effective": cycle }),
         };
-        job::parse(vec![texts::complete(
-            texts::draft("the contract", &text)?,
-            "Contract",
-            ("customer", &customer),
-            defaults,
-        )?])
+        let draft = texts::draft("the contract", &text)?;
+        let mut document = texts::complete(draft, "Contract", ("customer", &customer), defaults)?;
+
+        // A repeated request is recognised by the hash of the stored contract, which has the grants.
+        if let Some((mut contract, replaced)) = ContractDocument::from_json(&document.json).ok().zip(replaced) {
+            contract.inherit_grants(&replaced)?;
+            document.json = contract.canonical().into();
+        }
+        job::parse(vec![document])
     };
     let documents = texts::on_worker(context, read).await?;
     job::check(context, &documents).await?;

@@ -200,6 +200,13 @@ class Scenario:
             "bills create --customer plain-1 --reference order-1 --line Workshop 1 100",
             "bills unpriced",
             "numbers list",
+            "customers create umbrella --catalogue simple --name Umbrella",
+            "customers update umbrella --email billing@umbrella.example",
+            "customers credit umbrella --id welcome --amount 5",
+            "accounts add umbrella-lab --customer umbrella",
+            "customers end umbrella --on 2025-09-11",
+            "customers show umbrella",
+            "customers delete umbrella",
             "payments reconcile",
         ]:
             self.step(line, (0, 2, 3))

@@ -7,6 +7,7 @@ mod bills;
 mod bursts;
 mod clocks;
 mod contract_years;
+mod customers;
 mod damage;
 mod docs;
 mod equality;

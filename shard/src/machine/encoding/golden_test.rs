@@ -56,6 +56,18 @@ fn priced() -> serde_json::Value {
     document("2024-01", "0.01", &[])
 }
 
+/// A second catalogue, with tax rates and a shared contract.
+fn with_shared_terms() -> serde_json::Value {
+    let shared = format!(
+        r#"[{{"kind":"TaxRates","catalogue":"eu","effective":"2024-01",
+              "rates":[{{"name":"TVA","countries":["FR"],"percent":"20"}},{{"name":"VAT","percent":"24"}}]}},
+            {{"kind":"SharedContract","name":"starter","catalogue":"eu","effective":"2024-01","clauses":[{CLAUSES}]}}]"#
+    );
+    let mut document = priced();
+    (document["name"], document["shared"]) = ("eu".into(), shared.parse().unwrap());
+    document
+}
+
 /// A history of two shards in which every command is done: hierarchies and a contract, usage of all kinds, a billing
 /// run, closes, late usage, an account that moves, slots that move.
 fn history() -> Vec<TestShard> {
@@ -188,6 +200,14 @@ fn history() -> Vec<TestShard> {
     assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &december), "3 duplicate");
     store.shard.ok(Command::ExpireIds { before: time("2030-01-01") });
     assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &december), "2 ID_TOO_OLD, 1 duplicate");
+
+    // Shared terms replace the imported credit: 10 less 10%, with 20% of tax.
+    other.activate(Catalogue::compile(&serde_json::from_value(with_shared_terms()).unwrap()).unwrap(), 1).unwrap();
+    let profiles = vec![ProfileChange { country: Some("FR".to_owned()), ..ProfileChange::default() }];
+    let imported = enrolment(&[("umbrella", 1)], Some(&standard(credit, r#","name":"starter""#)));
+    other.ok(Command::Enrol(Enrolment { catalogue: "eu".parse().unwrap(), profiles, ..imported }));
+    assert_eq!(other.send("umbrella", "ids", HeadMode::ById, &rows("umbrella", 1, &[1_000])), "1 accepted");
+    assert_eq!(close_slot(&mut other, "umbrella", "2024-09")[0].payable.to_string(), "10.8");
     vec![other, store.shard]
 }
 
@@ -308,8 +328,8 @@ impl Replay {
 
 /// The log of a history as text.
 fn written() -> String {
-    let mut text = format!("machine {MACHINE_VERSION}\ncatalogue {}\n", priced());
-    let blobs = shelf(&[priced()]);
+    let mut text = format!("machine {MACHINE_VERSION}\ncatalogue {}\ncatalogue {}\n", priced(), with_shared_terms());
+    let blobs = shelf(&[priced(), with_shared_terms()]);
     for shard in history() {
         let id = shard.state.shard();
         let mut replay = Replay::new(id.0, &blobs);

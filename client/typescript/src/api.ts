@@ -960,6 +960,8 @@ export interface Hierarchy {
   cycles: Array<Cycle>;
   /** The customer's first billing cycle, such as `2024-09`. */
   first_cycle: string;
+  /** The customer's first day without service, such as `2026-12-11`. Empty if the customer has no end date. */
+  ends_on: string;
   /** The legal name from the customer's profile, or else from its contract's `bill_to`. Empty if it has none. */
   name: string;
   /** The e-mail address from the customer's profile. Empty if it has none. */

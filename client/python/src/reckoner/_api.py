@@ -687,6 +687,7 @@ class Hierarchy:
     contract: Version | None = None
     cycles: list[Cycle]
     first_cycle: str
+    ends_on: str
     name: str
     email: str
 

@@ -105,6 +105,8 @@ class Arguments(unittest.TestCase):
         for name in ("accounts", "emial"):
             with self.assertRaisesRegex(TypeError, name):
                 client(None).signup("a", plan="p", **{name: "x"})
+        with self.assertRaisesRegex(TypeError, "did you mean 'name'"):
+            client(None).signup("a", nmae="x")
 
     def test_attributes_are_keywords_or_a_mapping_or_both(self):
         attributes = {"model": "large", "tier": "gold"}

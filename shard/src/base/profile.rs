@@ -13,6 +13,9 @@ use super::residence::Residence;
 const PROFILE_BYTES_MAX: usize = 8 << 10;
 const METADATA_KEYS_MAX: usize = 50;
 
+/// A placeholder such as `n/a` must not select reverse charge. The shortest real tax ids have two digits.
+const TAX_ID_DIGITS_MIN: usize = 2;
+
 /// Kosovo has no ISO 3166 code, and this one is in common use.
 const KOSOVO: &str = "XK";
 
@@ -124,6 +127,8 @@ impl CustomerProfile {
             format!("'{email:.80}' is not a valid value for `email`; use one address, such as billing@example.com")
         } else if !country.is_empty() && !is_country(country) && country != KOSOVO {
             format!("'{country:.40}' is not a valid value for `country`; use an ISO 3166 code, such as DE, GB or US")
+        } else if !tax_id.is_empty() && tax_id.bytes().filter(u8::is_ascii_digit).count() < TAX_ID_DIGITS_MIN {
+            format!("'{tax_id:.40}' is not a valid value for `tax_id`; leave it empty if the customer has none")
         } else if address.len() > LINES_MAX {
             format!("`address` has {} lines, but the limit is {LINES_MAX}; combine some lines", address.len())
         } else if metadata.len() > METADATA_KEYS_MAX {

@@ -1,6 +1,7 @@
 """The client. It sends usage in the background, and all other calls block."""
 
 import asyncio
+import difflib
 import atexit
 import json
 import os
@@ -169,6 +170,9 @@ class Reckoner:
             "close": close,
             "grace": grace,
         }
+        for key in fields:
+            if similar := difflib.get_close_matches(key, details, n=1, cutoff=0.75):
+                raise TypeError(f"signup() does not take {key!r}; did you mean {similar[0]!r}?")
         others = [*fields, *["accounts"] * (accounts is not None)]
         if all(own is None for own in details.values()) and (catalogue is not None or others):
             return self._put_hierarchy(customer, catalogue, accounts, fields)

@@ -131,8 +131,10 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
         }
     }
     for unpriced in &view.unpriced {
+        let attributes =
+            String::from_iter(unpriced.used.attributes.iter().map(|(name, value)| format!(" {name}={value}")));
         out.line(&format!(
-            "unpriced ({}): {} {} {} {}, quantity {}",
+            "unpriced ({}): {} {} {} {}{attributes}, quantity {}",
             unpriced.reason,
             unpriced.account,
             unpriced.used.service,

@@ -176,8 +176,9 @@ impl State {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
             let detail = format!(
                 "a new version of catalogue '{name}' cannot take effect in {}, because that cycle is already closed \
-                 for {} customers: {}; the earliest possible cycle is {earliest}, unless you list these customers in \
-                 `not_for` to keep them on the previous version. {BACKDATING}",
+                 for {} customers: {}; the earliest possible cycle is {earliest}. If no meter changes, you can \
+                 instead keep these customers on the previous version with `not_for` in the Catalogue document. \
+                 {BACKDATING}",
                 version.effective,
                 roots.len(),
                 listed(&roots)

@@ -84,6 +84,7 @@ fn changes_are_merged_and_invalid_ones_change_nothing() {
         email("acme"),
         email("a@example.com, b@example.com"),
         country("UK"),
+        ProfileChange { tax_id: Some("n/a".to_owned()), ..ProfileChange::default() },
         address(&"a\n".repeat(9)),
         metadata([("", "a")]),
         metadata((0..50).map(|key| (key, "a"))),

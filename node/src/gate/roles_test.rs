@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 41] = [
+const TABLE: [(&str, Confinement, &str); 43] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -54,6 +54,8 @@ const TABLE: [(&str, Confinement, &str); 41] = [
     ("B", Closed, "Bills.CloseAll Documents.PutCatalogue Documents.Effect Reports.TotalEffect Reports.EffectPart"),
     ("B", ByCustomer, "Profiles.Create Profiles.Update"),
     ("B", Open, "Profiles.Import"),
+    ("B", ByCustomer, "Amendments.GrantCredit Amendments.GrantCoupon Amendments.AddAccount"),
+    ("B", ByCustomer, "Amendments.TopUp Amendments.SetAutoTopUp Amendments.StopAutoTopUp"),
     ("RBOA", Closed, "Numbers.ListSeries"),
     ("RBA", Closed, "Numbers.Find"),
     ("BO", Closed, "Numbers.Resume"),

@@ -148,7 +148,10 @@ fn such_meters_refuse_what_they_could_not_take_back() {
         row(5, "a", "users", -1, "2024-09-10"),
     ];
     let mode = HeadMode::Sequenced { epoch: 1, previous: None };
-    assert_eq!(shard.send("acme", "p", mode, &rows), "3 NEGATIVE_QUANTITY, 1 accepted, 1 NEGATIVE_QUANTITY");
+    assert_eq!(
+        shard.send("acme", "p", mode, &rows),
+        "1 NEGATIVE_QUANTITY, 1 NEGATIVE_QUANTITY, 1 NEGATIVE_QUANTITY, 1 accepted, 1 NEGATIVE_QUANTITY"
+    );
     rows.iter_mut().for_each(|row| row.corrects = true);
     assert_eq!(
         shard.send("acme", "q", HeadMode::Sequenced { epoch: 1, previous: None }, &rows),

@@ -81,8 +81,8 @@ fn a_shared_contract_gives_rows_and_documents_the_same_bills() {
         for name in &names {
             if is_row { node.import(name, Some(&contract)) } else { node.apply_documents(name, 1, Some(&contract)) }
         }
-        // The credit of 40 pays 30, and then 10 of 27. The minimum of 100 is 90 euros.
-        [("2024-09", "0"), ("2024-10", "17"), ("2024-11", "90")].map(|(month, amount)| {
+        // The credit of 40 pays 30, and then 10 before the discount: 20 less 10%. The minimum of 100 is 90 euros.
+        [("2024-09", "0"), ("2024-10", "18"), ("2024-11", "90")].map(|(month, amount)| {
             node.close(month);
             assert_eq!(node.owed(&names, month), [amount; 2]);
             node.read_month(cycle(month))

@@ -28,8 +28,8 @@ use super::bill_run;
 use super::close;
 use super::explain;
 use super::issued::{
-    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, id_of, issued_out, lost_cycle, number_of,
-    of_cycle, page, pro_forma, summary,
+    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, id_of, issued_with_profile, lost_cycle,
+    number_of, of_cycle, page, pro_forma, summary,
 };
 use super::overview;
 use super::papers;
@@ -155,7 +155,7 @@ impl Bills for BillsService {
         }
         let mut bills = Vec::with_capacity(found.len());
         for bill in &found {
-            bills.push(issued_out(&read.view, &body_of(&self.0, &root, bill).await?, bill, form));
+            bills.push(issued_with_profile(&read.view, &body_of(&self.0, &root, bill).await?, bill, form));
         }
         Ok(Response::new(self.reply(shard, &read, bills)))
     }

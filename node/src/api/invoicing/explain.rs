@@ -54,7 +54,7 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
     let (body, bill) = match issued {
         Some(issued) => {
             let body = issued::body_of(context, &root, &issued).await?;
-            let bill = issued::issued_out(&read.view, &body, &issued, form);
+            let bill = issued::issued_with_profile(&read.view, &body, &issued, form);
             (body, bill)
         }
         None => {

@@ -249,8 +249,14 @@ pub fn profile_of(view: &View, root: &AccountId, payer: &AccountId, number: u64)
     view.profile_history(root).ok().filter(|_| payer == root)?.of_bill(number).map(bill_profile_out)
 }
 
+/// A bill with its envelope and the profile that it was issued under.
+pub fn issued_with_profile(view: &View, body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
+    let profile = profile_of(view, &body.root, &body.payer, recipient_number(body, bill.envelope.number));
+    Bill { profile, ..issued_out(body, bill, form) }
+}
+
 /// A bill with its envelope.
-pub fn issued_out(view: &View, body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
+pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
     let envelope = &bill.envelope;
     let first = envelope.previous == [0; 32];
     Bill {
@@ -260,7 +266,6 @@ pub fn issued_out(view: &View, body: &BillBody, bill: &IssuedBillRow, form: Bill
         kind: bill.kind.name().to_owned(),
         issued_at_ns: Some(envelope.issued_at.0),
         previous_hash: if first { bytes::Bytes::new() } else { envelope.previous.to_vec().into() },
-        profile: profile_of(view, &body.root, &body.payer, recipient_number(body, envelope.number)),
         ..out::bill(body, form)
     }
 }

@@ -104,7 +104,7 @@ impl RequestedRun<'_> {
             let numbers: BTreeSet<&String> = of_cycle.iter().map(|bill| &bill.number).collect();
             for bill in issued::of_cycle(context, &read.view, root, cycle).await? {
                 if numbers.contains(&issued::number_of(&bill.envelope)) {
-                    bills.push(issued::issued_out(
+                    bills.push(issued::issued_with_profile(
                         &read.view,
                         &issued::body_of(context, root, &bill).await?,
                         &bill,

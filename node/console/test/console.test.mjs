@@ -387,7 +387,7 @@ describe("the console", { skip }, () => {
     await button(page, "New customer…").click();
     await page.getByLabel("Customer ID").fill("cus_1");
     await page.getByLabel("Legal name").fill("Zoë <b>GmbH");
-    await page.getByLabel("Tax ID").fill("DE1");
+    await page.getByLabel("Tax ID").fill("DE123456789");
     await page.getByLabel("Plan").selectOption({ index: 1 });
     assert.deepEqual(await look(page, "sign-up"), []);
     await button(page, "Create customer").click();

@@ -50,8 +50,8 @@ fn digits(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().filter(u8::is_ascii_digit)
 }
 
-/// Optimal string alignment: what changes one word into another.
-fn typing_errors(word: &[char], other: &[char]) -> usize {
+/// The number of typing errors between two words, by optimal string alignment.
+pub fn typing_errors(word: &[char], other: &[char]) -> usize {
     let mut rows = vec![(0..=other.len()).collect::<Vec<usize>>()];
     for (line, letter) in word.iter().enumerate() {
         let mut row = vec![line + 1];

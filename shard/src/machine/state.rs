@@ -18,6 +18,7 @@ use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
 use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
 use crate::account::directory::{ALWAYS, Directory, Membership};
+use crate::base::calendar::Calendar;
 pub use crate::base::formats::MACHINE_VERSION;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
@@ -36,6 +37,7 @@ use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
 use crate::usage::id_runs::IdRuns;
 use crate::usage::id_shares::IdShares;
+use crate::usage::last_totals::LastTotals;
 use crate::usage::observation::Join;
 use crate::usage::recent_ids::QueueSizes;
 use crate::usage::series::{SeriesIndex, SeriesTable};
@@ -165,6 +167,7 @@ pub struct SlotData {
     pub counters: Counters,
     /// What was counted, so that it counts once.
     pub deduplication: Deduplication,
+    pub(super) last_totals: LastTotals,
     pub homes: SortedMap<ProducerId, Home>,
     /// Without plain customers, who are their own roots: see [`SlotData::memberships`].
     pub(super) directory: Directory,
@@ -206,6 +209,7 @@ impl SlotData {
             customer_profiles: ProfileTable::default(),
             counters: Counters::default(),
             deduplication: Deduplication::default(),
+            last_totals: LastTotals::default(),
             homes: SortedMap::default(),
             directory: Directory::default(),
             transfers: None,
@@ -262,6 +266,7 @@ impl SlotData {
             customer_profiles: self.customer_profiles.clone(),
             counters: self.counters.freeze(),
             deduplication: self.deduplication.freeze(),
+            last_totals: self.last_totals.clone(),
             homes: self.homes.clone(),
             directory: self.directory.clone(),
             transfers: self.transfers.clone(),
@@ -489,6 +494,17 @@ impl State {
         let data = &self.slots[usize::from(slot_of(root.as_str()).0)].as_ref()?.data;
         let name = data.catalogues.get(usize::from(data.roots[data.roots.number_of(root)?].catalogue()))?;
         Some((name, newest(self.catalogues.get(name)?, root)?))
+    }
+
+    /// A customer's time zone and billing day, or `None` for an unknown customer.
+    ///
+    /// # Errors
+    /// WRONG_SHARD or SLOT_MOVING if the customer's slot is not served here.
+    pub fn calendar(&self, root: &AccountId) -> Result<Option<&Calendar>, Refusal> {
+        let slot = slot_of(root.as_str());
+        self.check_owned(slot)?;
+        let data = self.slots[usize::from(slot.0)].as_ref().map(|live| &live.data);
+        Ok(data.and_then(|data| Some(data.roots[data.roots.number_of(root)?].calendar())))
     }
 
     /// WRONG_SHARD where the slot is not owned here, SLOT_MOVING where it is leaving.

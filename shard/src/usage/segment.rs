@@ -7,10 +7,11 @@
 //! batch      = 1 (u8), strings, segment*
 //! strings    = count, (bytes, UTF-8)*                      every string of the batch, each once
 //! segment    = flags (u8), widths (3 x u8), unit (u8), slot, producer (string number), generation,
-//!              [epoch, zigzag(first - last number of the segment before), [first - previous]],
+//!              [epoch, zigzag(first - last number of the segment before), [first - previous]], [zigzag(as of)],
 //!              records, definitions, zigzag(base), definition*, columns
 //! flags      = bits 0..1 mode: 0 sequenced, 1 by id, 2 rerouted, 3 unordered (epoch and first: all but 1);
-//!              bit 2 previous follows (mode 0 only); bit 3 corrects follows
+//!              bit 2 previous follows (mode 0 only); bit 3 corrects follows;
+//!              bit 4 the records are restated totals, and their export's time follows (mode 1 only)
 //! widths     = two columns a byte, low nibble first: series, step | quantity, start | end, amount;
 //!              a nibble is 0 to 8 bytes, or 9 for 16 bytes; 0 = the column is absent, every value in it is 0
 //! unit       = times count in 10^unit nanoseconds, 0 to 9
@@ -47,6 +48,8 @@ pub const BATCH_SEGMENTS_MAX: usize = BATCH_RECORDS_MAX;
 pub const BATCH_DEFINITIONS_MAX: usize = BATCH_RECORDS_MAX;
 /// First byte of a batch.
 pub const FORMAT: u8 = formats::USAGE_BATCH.newest as u8;
+/// The flags of a segment of restated totals.
+pub(super) const TOTALS_FLAGS: u8 = 0b1_0001;
 
 /// How a segment's records are recognised when they come again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,6 +209,8 @@ pub struct Segment<'a> {
     pub amount: Column<'a>,
     pub ids: Option<Texts<'a>>,
     pub corrects: Option<Texts<'a>>,
+    /// Set if the records are restated totals: the time of their export. Their ids are then only labels.
+    pub totals_as_of: Option<Timestamp>,
 }
 
 impl Segment<'_> {
@@ -360,7 +365,7 @@ impl<'a> Reader<'a> {
         let flags = self.byte()?;
         let widths = [self.byte()?, self.byte()?, self.byte()?];
         let unit = self.byte()?;
-        if flags > 0b1111 || unit > 9 {
+        if (flags > 0b1111 && flags != TOTALS_FLAGS) || unit > 9 {
             return Err(malformed(
                 "the header of a segment (group of records) has unknown flags, or a timestamp resolution coarser \
                  than one second",
@@ -374,6 +379,7 @@ impl<'a> Reader<'a> {
         let generation =
             u32::try_from(self.varint()?).map_err(|_| malformed("a generation number has more than 32 bits"))?;
         let mode = self.mode(flags, before)?;
+        let totals_as_of = if flags == TOTALS_FLAGS { Some(self.time()?) } else { None };
         let records = self.count("records in a segment", BATCH_RECORDS_MAX)?;
         let count = self.count("definitions in a segment", BATCH_DEFINITIONS_MAX)?;
         let base = self.base(unit, before)?;
@@ -425,9 +431,14 @@ impl<'a> Reader<'a> {
             amount,
             ids,
             corrects,
+            totals_as_of,
         };
         before.last = segment.check_numbers()?.unwrap_or(before.last);
         Ok(segment)
+    }
+
+    fn time(&mut self) -> Result<Timestamp, Refusal> {
+        Ok(Timestamp(crate::base::zigzag::decode_u64(self.varint()?)))
     }
 
     fn mode(&mut self, flags: u8, before: &Before) -> Result<Mode, Refusal> {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-use super::segment::{Before, FORMAT, Reference};
+use super::segment::{Before, FORMAT, Reference, TOTALS_FLAGS};
 use super::series::{Dimensions, SeriesKey};
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::time::{SECOND, Timestamp};
@@ -64,6 +64,7 @@ pub struct Writer {
     values: Vec<u64>,
     /// The encoded dimensions of the latest definition; kept for their memory.
     dimensions: Vec<u8>,
+    totals_as_of: Option<Timestamp>,
 }
 
 /// The segment that is being written.
@@ -135,6 +136,11 @@ impl Open {
 impl Writer {
     pub fn new() -> Writer {
         Writer::default()
+    }
+
+    /// A writer of restated totals from an export of that time. Its segments must be by id and without corrections.
+    pub fn of_totals(as_of: Timestamp) -> Writer {
+        Writer { totals_as_of: Some(as_of), ..Writer::default() }
     }
 
     /// A writer with room for about so many bytes of segments and so many distinct strings.
@@ -298,7 +304,8 @@ impl Writer {
             HeadMode::Unordered { .. } => (3, None),
         };
         let out = &mut self.body;
-        out.push(mode | u8::from(previous.is_some()) << 2 | u8::from(has_corrects) << 3);
+        let flags = mode | u8::from(previous.is_some()) << 2 | u8::from(has_corrects) << 3;
+        out.push(if self.totals_as_of.is_some() { flags | TOTALS_FLAGS } else { flags });
         let widths_at = out.len();
         out.extend_from_slice(&[0, 0, 0, unit]);
         put_varint(out, u64::from(open.slot.0));
@@ -316,6 +323,9 @@ impl Writer {
             if let Some(previous) = previous {
                 put_varint(out, open.first.checked_sub(previous).expect("a previous number is below the first"));
             }
+        }
+        if let Some(as_of) = self.totals_as_of {
+            put_zigzag(out, as_of.0);
         }
         put_varint(out, open.series.len() as u64);
         put_varint(out, definitions);

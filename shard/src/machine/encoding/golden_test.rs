@@ -42,7 +42,7 @@ use crate::machine::tests::test_bill_store::TestBillStore;
 use crate::machine::tests::test_shard::*;
 use crate::placement::{SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use crate::usage::segment_writer::{HeadMode, Writer};
 
 /// Where the log of a version is.
 fn path(version: u32) -> String {
@@ -170,6 +170,19 @@ fn history() -> Vec<TestShard> {
     store.shard.ok(Command::Enrol(enrolment(&[("hooli", 1), ("soylent", 1)], None)));
     for (name, action) in [("hooli", OffboardingAction::EndNow), ("soylent", OffboardingAction::Delete)] {
         store.shard.ok(Command::Offboard(OffboardingRequest { root: account(name), action }));
+    }
+
+    // A total is restated.
+    for total in [40, 70] {
+        let mut writer = Writer::of_totals(time("2024-11-02"));
+        write(
+            &mut writer,
+            "acme",
+            "export",
+            HeadMode::ById,
+            &[Row { start: time("2024-11-02"), ..rows("a", 1, &[total]).remove(0) }],
+        );
+        assert_eq!(words(&store.shard.push(writer), 0, 1), "1 accepted");
     }
 
     // The slot of acme migrates to a second shard.

@@ -29,6 +29,7 @@ use crate::machine::state::{Home, LiveSlot, SlotData};
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
 use crate::usage::deduplication::{Deduplication, DepartedProducers};
 use crate::usage::ids::IdEntry;
+use crate::usage::last_totals::LastTotals;
 use crate::usage::observation::Join;
 use crate::usage::segment::Definition;
 use crate::usage::series::SeriesIndex;
@@ -129,6 +130,9 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
 
     // The remaining lists describe producers, accounts and stored cycles.
     write_deduplication(&data.deduplication, put);
+    in_parts(data.last_totals.iter(), put, |part, (key, last)| {
+        LastTotals::pack(packed(&mut part.last_totals), key, last)
+    });
     in_parts(data.homes.iter(), put, |part, (producer, home)| {
         let (producer, file) = (producer.to_string(), home.file.as_ref().map(file_to_wire));
         part.homes.push(wire_state::HomeOf { producer, epoch: home.epoch, file, day: home.day });
@@ -242,6 +246,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
     data.deduplication = restore_deduplication(&part)?;
+    data.last_totals = LastTotals::unpack(&part.last_totals)?;
     data.frozen = Arc::new(restore_frozen(&data, part.frozen)?);
     for home in &part.homes {
         let file = home.file.as_ref().map(file_from_wire).transpose()?;

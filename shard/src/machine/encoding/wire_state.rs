@@ -187,6 +187,9 @@ pub struct SlotPart {
     /// Packed pairs of a customer number and its encoded profile history.
     #[prost(bytes = "vec", repeated, tag = "45")]
     pub customer_profiles: Vec<Vec<u8>>,
+    /// Packed rows of restated totals.
+    #[prost(bytes = "vec", repeated, tag = "46")]
+    pub last_totals: Vec<Vec<u8>>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

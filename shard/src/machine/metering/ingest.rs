@@ -20,6 +20,7 @@ use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
 use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
 use crate::usage::deduplication::Producer;
+use crate::usage::last_totals::{RESTATING_MACHINE, not_supported_yet};
 use crate::usage::numbers::NumberStatus;
 use crate::usage::segment::{Batch, Mode, Reference, Segment, signed};
 
@@ -41,7 +42,12 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> BatchVerdict {
         let slot_epoch = self.identity.as_ref().map_or(0, |identity| identity.epoch);
+        let has_totals = |batch: &Batch<'_>| batch.segments.iter().any(|segment| segment.totals_as_of.is_some());
         let batch = match Batch::read(bytes) {
+            // An older binary cannot read such a batch, so it must change nothing here either.
+            Ok(batch) if self.machine < RESTATING_MACHINE && has_totals(&batch) => {
+                return BatchVerdict { refused: Some(not_supported_yet()), slot_epoch, segments: Vec::new() };
+            }
             Ok(batch) => batch,
             Err(refusal) => return BatchVerdict { refused: Some(refusal), slot_epoch, segments: Vec::new() },
         };
@@ -138,7 +144,7 @@ impl State {
             live.data.deduplication.check_kind(producer, segment.producer, by_id)?;
         }
         let is_sealing = self.machine >= SEALING_MACHINE;
-        match (by_id, is_sealing) {
+        match (by_id && segment.totals_as_of.is_none(), is_sealing) {
             (true, true) => self.check_searched(live, segment, notes.findings.searched_for(at))?,
             (true, false) => self.check_id_room(segment)?,
             (false, _) => (),
@@ -156,6 +162,7 @@ impl State {
 
         // The mode decides how duplicates are detected.
         match segment.mode {
+            Mode::ById if let Some(as_of) = segment.totals_as_of => counting.restate(as_of),
             Mode::ById if is_sealing => {
                 counting.by_id(&mut IdStore::Queues { sizes: &mut self.queue_sizes, findings: &notes.findings });
             }

@@ -13,6 +13,7 @@ mod meter_history;
 pub mod producers;
 mod read_ahead;
 mod record;
+mod restating;
 pub mod sealing;
 pub(super) mod target;
 mod window;
@@ -27,6 +28,8 @@ pub(super) mod observation_test;
 mod own_rules_test;
 #[cfg(test)]
 pub(super) mod random_usage_test;
+#[cfg(test)]
+mod restating_test;
 #[cfg(test)]
 mod sealing_test;
 #[cfg(test)]

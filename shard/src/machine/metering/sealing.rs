@@ -76,7 +76,8 @@ impl State {
     /// batch, because applying checks the runs that were added in between.
     pub fn id_search(&self, batch: &Batch<'_>) -> IdSearch {
         let mut search = IdSearch { runs: self.id_runs.clone(), ..IdSearch::default() };
-        for (at, segment) in (0..).zip(&batch.segments).filter(|(_, segment)| segment.mode == Mode::ById) {
+        let has_ids = |segment: &Segment<'_>| segment.mode == Mode::ById && segment.totals_as_of.is_none();
+        for (at, segment) in (0..).zip(&batch.segments).filter(|(_, segment)| has_ids(segment)) {
             let is_known = |live: &&LiveSlot| [0, live.data.series.generation].contains(&segment.generation);
             match self.slots[usize::from(segment.slot.0)].as_deref().filter(is_known) {
                 Some(live) => add_probes(live, segment, &mut search.probes),

@@ -127,6 +127,12 @@ pub fn say(text: &str) {
     let _ = writeln!(anstream::stderr(), "{text}");
 }
 
+/// A name or a path as one word of a shell command, so that a suggested command can be pasted.
+pub fn shell_word(text: impl std::fmt::Display) -> String {
+    let text = text.to_string();
+    shlex::try_quote(&text).map_or_else(|_| text.clone(), |quoted| quoted.into_owned())
+}
+
 /// `1 error`, `2 errors`.
 pub fn count(number: usize, word: &str) -> String {
     if number == 1 { format!("1 {word}") } else { format!("{number} {word}s") }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use reckoner_client::backup::check::Backup;
 use reckoner_client::cli::backup::report_loss;
-use reckoner_client::cli::output::Out;
+use reckoner_client::cli::output::{Out, shell_word};
 use reckoner_client::cli::{Exit, Globals};
 
 use super::recover::{self, Report};
@@ -76,7 +76,7 @@ fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyho
              archives; the new cluster's first node has id {}",
             restored.cluster, restored.from, restored.customers, restored.shards, restored.contents, restored.node
         ));
-        out.next(&format!("reckoner serve --data-dir {} --listen {address}", data_dir.display()));
+        out.next(&format!("reckoner serve --data-dir {} --listen {address}", shell_word(data_dir.display())));
     }
     Ok(exit)
 }
@@ -150,7 +150,7 @@ fn go_on(data_dir: &Path, out: &Out) -> anyhow::Result<Exit> {
              rejoin with empty data directories",
             recovered.node, recovered.cluster, recovered.from, recovered.lost
         ));
-        out.next(&format!("reckoner serve --data-dir {}", data_dir.display()));
+        out.next(&format!("reckoner serve --data-dir {}", shell_word(data_dir.display())));
     }
     Ok(Exit::Ok)
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::backup::check::{Backup, ImageSummary};
 use crate::backup::layout::Manifest;
 use crate::backup::take::{BackupEvent, take};
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
 
@@ -96,7 +96,7 @@ async fn backup(to: &Path, globals: &Globals, out: &Out) -> Result<Exit, Error> 
     bar.finish_and_clear();
     let exit = report_loss(&manifest, out);
     show(to, manifest, &[], out);
-    out.next(&format!("reckoner cluster backup verify {}", to.display()));
+    out.next(&format!("reckoner cluster backup verify {}", shell_word(to.display())));
     Ok(exit)
 }
 

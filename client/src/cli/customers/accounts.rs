@@ -10,7 +10,7 @@ use super::accounts_import;
 use super::accounts_move;
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
@@ -195,10 +195,10 @@ pub(super) async fn list(
         }
         let first = listed.customers[0].customer.clone();
         show_hierarchies(listed.customers, out);
-        out.next(&format!("reckoner accounts list --customer {first}"));
+        out.next(&format!("reckoner accounts list --customer {}", shell_word(first)));
     } else {
         show_accounts(listed.accounts, out);
-        out.next(&format!("reckoner usage get --customer {customer}"));
+        out.next(&format!("reckoner usage get --customer {}", shell_word(customer)));
     }
     Ok(Exit::Ok)
 }
@@ -269,7 +269,7 @@ pub(super) async fn show(
     out.line("");
     show_hierarchies(listed.customers, out);
     if let Some(customer) = customer {
-        out.next(&format!("reckoner usage get --customer {customer} --account {account}"));
+        out.next(&format!("reckoner usage get --customer {} --account {}", shell_word(customer), shell_word(account)));
     }
     Ok(Exit::Ok)
 }

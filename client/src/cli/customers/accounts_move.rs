@@ -10,7 +10,7 @@ use reckoner_shard::placement::slot_of;
 use serde::Serialize;
 
 use super::documents::wait;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
 use crate::proto;
@@ -145,5 +145,5 @@ fn show(moved: &MoveReport, changes: bool, out: &Out) {
         return;
     }
     out.say(&format!("usage from {} onwards is billed to customer '{}'", moved.at, moved.to));
-    out.next(&format!("reckoner accounts show {}", moved.account));
+    out.next(&format!("reckoner accounts show {}", shell_word(&moved.account)));
 }

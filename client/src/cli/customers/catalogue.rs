@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::import;
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::error::Error;
 use crate::proto;
 
@@ -116,7 +116,7 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
     });
     let header = ["name", "version", "effective", "currency", "meters", "skus", "prices", "shards", "hash"];
     out.table(&header, &[1, 4, 5, 6, 7], rows.collect());
-    out.next(&format!("reckoner catalogue show {first}"));
+    out.next(&format!("reckoner catalogue show {}", shell_word(first)));
     Ok(Exit::Ok)
 }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::counterparts;
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::output::{Out, count};
+use crate::cli::output::{Out, count, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::documents::{
@@ -208,7 +208,7 @@ impl ApplyReport {
     pub(in crate::cli) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
         match self.state.as_str() {
             "done" => {
-                out.next("reckoner usage push -f usage.jsonl   (or 'reckoner accounts list' to list the customers)");
+                out.next("reckoner usage push -f usage.jsonl   # or, to list the customers: reckoner accounts list");
                 Exit::Ok
             }
             "running" => {
@@ -231,5 +231,5 @@ impl ApplyReport {
 
 /// Paths as they were given, for a hint.
 fn words(paths: &[PathBuf]) -> String {
-    paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(" ")
+    paths.iter().map(|path| shell_word(path.display())).collect::<Vec<_>>().join(" ")
 }

@@ -16,7 +16,7 @@ use super::summary::{SummaryRow, show_summaries, summary};
 use super::{on_demand, unpriced, verify};
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::output::{Out, count};
+use crate::cli::output::{Out, count, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
@@ -78,8 +78,8 @@ impl Which {
 
 /// Arguments that name bills as the user did: a payer that was chosen stays chosen.
 fn whose(customer: &AccountId, payer: Option<&AccountId>, cycle: &dyn std::fmt::Display) -> String {
-    let payer = payer.map(|payer| format!(" --payer {payer}")).unwrap_or_default();
-    format!("--customer {customer}{payer} --cycle {cycle}")
+    let payer = payer.map(|payer| format!(" --payer {}", shell_word(payer))).unwrap_or_default();
+    format!("--customer {}{payer} --cycle {cycle}", shell_word(customer))
 }
 
 /// Arguments of `bills show`.
@@ -199,8 +199,9 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
                 ));
             }
             out.next(&format!(
-                "reckoner bills explain {} --line 1   (or 'reckoner {verb} --customer {customer} --cycle {cycle}')",
-                which.arguments()
+                "reckoner bills explain {} --line 1   # or: reckoner {verb} {}",
+                which.arguments(),
+                whose(customer, None, &cycle)
             ));
         }
     }
@@ -264,7 +265,8 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
         None => {
             out.say(&format!("{customer} has no bills yet"));
             out.next(&format!(
-                "reckoner accounts list   (then 'reckoner cycles close --customer {customer} --cycle CYCLE')"
+                "reckoner accounts list   # then: reckoner cycles close {}",
+                whose(customer, None, &"CYCLE")
             ));
         }
         Some(first) => {

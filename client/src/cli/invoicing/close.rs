@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::cycle_report::{self, SummaryArguments};
 use super::summary::{SummaryRow, show_summaries, summary};
 use super::unpriced;
-use crate::cli::output::{Out, count};
+use crate::cli::output::{Out, count, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
@@ -153,11 +153,11 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         out.say(&format!(
             "{cycle} is closed; {customer} had no unbilled charges in this cycle, so no bill was issued for it"
         ));
-        out.next(&format!("reckoner bills list --customer {customer}"));
+        out.next(&format!("reckoner bills list --customer {}", shell_word(customer)));
         return Ok(Exit::Ok);
     }
     if reply.state == "issued" {
-        out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
+        out.next(&format!("reckoner bills show --customer {} --cycle {cycle}", shell_word(customer)));
         return Ok(Exit::Ok);
     }
     out.say(&format!("the billing cycle has the status {}; its bills are still being computed", reply.state));
@@ -187,7 +187,11 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(bill)) => {
-            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {}", bill.number));
+            out.next(&format!(
+                "reckoner bills explain --customer {} --cycle {cycle} --bill {}",
+                shell_word(customer),
+                shell_word(&bill.number)
+            ));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
@@ -246,7 +250,11 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
                     if line.is_some() { "charge" } else { "bill" }
                 ));
             }
-            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {number}"));
+            out.next(&format!(
+                "reckoner bills explain --customer {} --cycle {cycle} --bill {}",
+                shell_word(customer),
+                shell_word(number)
+            ));
             Ok(Exit::Ok)
         }
         ("issued", None) => {

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::bill_row::BillRow;
 use super::bill_table::{By, Envelope, headline, show_bill};
 use crate::cli::Exit;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::documents::{Document, read_files};
@@ -130,7 +130,11 @@ fn report(reply: &proto::IssuedReply, to_issue: &str, out: &Out) -> Result<Exit,
     let (mut rows, mut print) = (Vec::new(), None);
     for bill in &reply.bills {
         let (body, envelope) = (body_of(bill)?, Envelope::of(bill));
-        print = Some(format!("reckoner bills print --customer {} --bill {}", body.root, bill.number));
+        print = Some(format!(
+            "reckoner bills print --customer {} --bill {}",
+            shell_word(&body.root),
+            shell_word(&bill.number)
+        ));
         if out.is_json() {
             rows.push(BillRow::new(&body, envelope));
         } else if body.is_void() {

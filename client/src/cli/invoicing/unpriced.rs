@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::summary::{SummaryRow, show_summaries, summary};
 use crate::cli::Exit;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto::{BillSummary, DismissUnpricedRequest, UnpricedCycle};
@@ -70,7 +70,7 @@ pub async fn run(arguments: &UnpricedArguments, client: &Client, out: &Out) -> R
     out.say(&format!(
         "to bill it, apply the catalogue with the missing SKUs and `effective: {cycle}`, then pass --issue"
     ));
-    out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
+    out.next(&format!("reckoner bills show --customer {} --cycle {cycle}", shell_word(customer)));
     Ok(exit)
 }
 

@@ -9,7 +9,7 @@ use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
 
 use crate::cli::Exit;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::client::Client;
 use crate::effect::bundle_of;
 use crate::error::Error;
@@ -88,7 +88,7 @@ pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> 
             "{name}: {bills} bills, {counters} counters, catalogue, contract and hierarchy of {}",
             bundle.cycle
         ));
-        out.next(&format!("reckoner bills verify {name}"));
+        out.next(&format!("reckoner bills verify {}", shell_word(name)));
     }
     Ok(Exit::Ok)
 }

@@ -10,6 +10,9 @@ use anstyle::{AnsiColor, Style};
 use reckoner_shard::base::problem::{Problem, Severity};
 use serde::Serialize;
 
+/// Characters of a line that are shown. Programs write a whole JSON document on one line.
+const EXCERPT_MAX: usize = 160;
+
 /// A file's name and text, shared by all that is found in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
@@ -131,9 +134,10 @@ impl Finding {
                 let marked = self.span.as_ref().map_or(0, |span| {
                     self.source.text.get(span.clone()).unwrap_or("").lines().next().unwrap_or("").chars().count()
                 });
-                let width = line.to_string().len();
+                let (text, before) = excerpt(text, column - 1);
+                let (width, marked) = (line.to_string().len(), marked.min(text.chars().count().saturating_sub(before)));
                 // Tabs keep their width when the padding repeats them.
-                let pad: String = text.chars().take(column - 1).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+                let pad: String = text.chars().take(before).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
                 let carets = "^".repeat(marked.max(1));
                 let _ = writeln!(out, "{:width$}--> {}:{line}:{column}", "", self.source.name);
                 let _ = writeln!(out, "{:width$} |", "");
@@ -163,6 +167,17 @@ impl fmt::Display for Finding {
 }
 
 impl std::error::Error for Finding {}
+
+/// The part of a line around a character, and the position of that character in it.
+fn excerpt(line: &str, at: usize) -> (String, usize) {
+    let length = line.chars().count();
+    let skipped = if length > EXCERPT_MAX { at.saturating_sub(EXCERPT_MAX / 2) } else { 0 };
+    let dots = |is_cut: bool| if is_cut { "..." } else { "" };
+    let printable = |letter: char| if letter.is_control() && letter != '\t' { ' ' } else { letter };
+    let part: String = line.chars().skip(skipped).take(EXCERPT_MAX).map(printable).collect();
+    let (start, end) = (dots(skipped > 0), dots(skipped + EXCERPT_MAX < length));
+    (format!("{start}{part}{end}"), start.len() + at - skipped)
+}
 
 /// The character boundary at or before `at`.
 fn floor(text: &str, mut at: usize) -> usize {
@@ -200,6 +215,15 @@ error: not a number
         let expected =
             r#"{"file":"c.yaml","line":2,"column":8,"severity":"error","message":"not a number","help":"write 2"}"#;
         assert_eq!(row, expected);
+    }
+
+    #[test]
+    fn a_long_line_is_shown_around_the_place() {
+        let source = source(&format!("{0}fault{0}", "ü".repeat(5_000)));
+        let shown = Finding::error(&source, Some(10_000..20_005), "wrong").plain();
+        let (before, after) = ("ü".repeat(80), "ü".repeat(75));
+        assert!(shown.contains(&format!("1 | ...{before}fault{after}...\n  | {}^", " ".repeat(83))), "{shown}");
+        assert!(shown.chars().count() < 500);
     }
 
     #[test]

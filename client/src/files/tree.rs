@@ -8,13 +8,16 @@ use std::sync::Arc;
 use reckoner_shard::base::problem::PathPart;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::options::NonFiniteFloatPolicy;
 use serde_saphyr::{Location, Spanned};
 
 use super::finding::{Finding, Source};
 
-/// So many parts of a document are read, however short its text is.
-const ALWAYS_READ: usize = 10_000;
+/// Values that aliases may add to a file, beyond one for each of its bytes. This stops an exponential expansion.
+const REPEATED_VALUES_MAX: usize = 200_000;
+const ALIASES_MAX: usize = 50_000;
+const DEPTH_MAX: usize = 64;
 
 /// A node of a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,23 +103,24 @@ impl Node {
 /// Reads all documents of a file; empty ones are left out.
 pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
     let text = source.text.as_str();
-    // Whoever reads the text has bounded its length, and nothing in it is shorter than a byte. What aliases repeat is
-    // bounded by the parser's own limits.
-    let most = text.len().max(ALWAYS_READ);
-    let budget = serde_saphyr::budget! { max_events: 2 * most, max_nodes: most, max_documents: most, };
+    // The caller has bounded the text's length, and no value is shorter than a byte.
+    let most = text.len() + if text.contains('*') { REPEATED_VALUES_MAX } else { 16 };
+    let budget = serde_saphyr::budget! {
+        max_events: 4 * most,
+        max_nodes: most,
+        max_documents: most,
+        max_depth: DEPTH_MAX,
+        max_aliases: ALIASES_MAX,
+        max_merge_keys: ALIASES_MAX,
+        enforce_alias_anchor_ratio: false,
+    };
     let options = serde_saphyr::options! {
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
         budget: budget,
     };
     let spanned: Vec<Raw> = serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
         let span = error.location().map(|location| bytes(text, &location));
-        let message = error.without_snippet().to_string();
-        // The place is shown by the caret; the parser repeats it at the end of its sentence.
-        let message = match message.rfind(" at line ") {
-            Some(at) => message[..at].to_owned(),
-            None => message,
-        };
-        let message = message.replace(", set DuplicateKeyPolicy in Options if acceptable", "");
+        let message = words_of(&error);
         let split =
             span.as_ref().filter(|_| message.starts_with("duplicate")).and_then(|key| split_number(source, key));
         split.unwrap_or_else(|| Finding::error(source, span, message))
@@ -127,6 +131,57 @@ pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
         .filter(|node| !matches!(node.kind, Kind::Null | Kind::Blank))
         .collect())
 }
+
+/// The parser's error without its position and its own terms.
+fn words_of(error: &serde_saphyr::Error) -> String {
+    use serde_saphyr::Error;
+    let too_many = || {
+        format!(
+            "the file's aliases (*name) repeat too much; a file can have {ALIASES_MAX} aliases, which together repeat \
+             up to {REPEATED_VALUES_MAX} values. Split the file, or write the values out"
+        )
+    };
+    let too_deep = || {
+        format!("lists and objects are nested more than {DEPTH_MAX} levels deep; check the brackets and indentation")
+    };
+    match error {
+        Error::WithSnippet { error, .. } | Error::AliasError { error, .. } => words_of(error),
+        Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => too_deep(),
+        Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasReplayStackDepthExceeded { .. } => too_many(),
+        Error::UnknownAnchor { .. } => {
+            "this alias (*name) refers to no earlier anchor (&name); define the anchor first, or put a text that starts \
+             with * in quotes"
+                .to_owned()
+        }
+        _ => {
+            let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
+            let message = message.rfind(" at line ").map_or(&*message, |at| &message[..at]);
+            let advice = SYNTAX_ERRORS.iter().find(|(part, _)| message.contains(part)).map(|(_, advice)| (*advice).to_owned());
+            if message.contains("recursion limit") { too_deep() } else { advice.unwrap_or_else(|| format!("{message:.300}")) }
+        }
+    }
+}
+
+/// Parts of the parser's messages, and what they mean to the author of a file.
+const SYNTAX_ERRORS: [(&str, &str); 8] = [
+    (
+        "mapping values are not allowed",
+        "a ':' is not allowed here; check the indentation, or put a text that contains ': ' in quotes",
+    ),
+    ("did not find expected key", "a field name is expected here; check the indentation and the quotes"),
+    ("did not find expected '-'", "a list item is expected here; check the indentation"),
+    ("simple key expect", "a field name must be followed by ': '; add the colon and a space"),
+    ("tabs disallowed", "this line is indented with a tab; indent with spaces"),
+    ("did not find expected ',' or", "a ',' or a closing bracket is missing here"),
+    (
+        "did not find expected node content",
+        "a value is missing here, or starts with a special character; put it in quotes",
+    ),
+    (
+        "unknown escape character",
+        "a backslash starts an escape in double quotes; use single quotes, or double the backslash",
+    ),
+];
 
 /// The finding for a key that is the rest of a number: YAML reads `{amount: 1,000}` as `amount: 1` and a key `000`.
 pub(super) fn split_number(source: &Arc<Source>, key: &Range<usize>) -> Option<Finding> {
@@ -305,6 +360,36 @@ mod tests {
         check("ü: [1,\nb: 2", Some((1, 4)), "bracket");
         check("a: 1\na: 2", Some((2, 1)), "duplicate");
         check("a: \"x", Some((1, 4)), "quote");
+    }
+
+    #[test]
+    fn an_anchor_can_be_used_thousands_of_times_but_not_exponentially() {
+        let uses = |item: &str, count: usize| format!("a: &a {{ divide: 1000, unit: x }}\nb:\n{}", item.repeat(count));
+        for item in ["- *a\n", "- { <<: *a }\n"] {
+            let nodes = parse(&source(&uses(item, 20_000))).unwrap();
+            assert!(matches!(&nodes[0].get("b").unwrap().kind, Kind::List(items) if items.len() == 20_000));
+        }
+        let level = |at: usize| format!("k{at}: &k{at} [{}]\n", format!("*k{}, ", at - 1).repeat(10));
+        let bomb = format!("k0: &k0 x\n{}", (1..12).map(level).collect::<String>());
+        for text in [uses("- *a\n", ALIASES_MAX + 1), bomb] {
+            assert!(parse(&source(&text)).unwrap_err().message.contains("can have 50000 aliases"));
+        }
+    }
+
+    #[test]
+    fn syntax_errors_are_explained() {
+        for (text, part) in [
+            ("- ".repeat(70) + "x", "more than 64 levels"),
+            ("[".repeat(5_000), "more than 64 levels"),
+            ("a: b: c".to_owned(), "in quotes"),
+            ("a:\n\tb: 1".to_owned(), "indent with spaces"),
+            ("a: *b".to_owned(), "no earlier anchor"),
+            ("a:\n  - 1\n b: 2".to_owned(), "indentation"),
+            ("a: \"C:\\data\"".to_owned(), "backslash"),
+        ] {
+            let message = parse(&source(&text)).unwrap_err().message;
+            assert!(message.contains(part), "{text:.20}: {message}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ use reckoner_client::export::parquet::ParquetFile;
 use reckoner_client::export::run::{Piece, Selection};
 use reckoner_client::files::standard::IMPORT_ROWS_MAX;
 use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::{CustomerRow, ImportRequest, SummaryRequest, TotalEffectRequest};
+use reckoner_client::proto::{CreateCustomerRequest, ImportCustomersRequest, SummaryRequest, TotalEffectRequest};
 use reckoner_client::task::Offload;
 use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
@@ -39,6 +39,8 @@ const CUSTOMERS_A_PRODUCER: usize = 100_000;
 /// Bills of the first month that are checked.
 const SAMPLE: u32 = 60;
 
+const NUMBERING: &str = "issuer: { name: Example Inc., numbering: { invoices: { pattern: \"{year}-{n}\" } } }\n";
+
 #[derive(Clone, Debug, Args)]
 pub struct Options {
     #[arg(value_enum)]
@@ -56,6 +58,12 @@ pub struct Options {
     /// After the import, change the tax rate of all customers to this percentage
     #[arg(long, value_name = "PERCENT")]
     pub tax_change: Option<u8>,
+    /// Give the bills invoice numbers from one series
+    #[arg(long)]
+    pub numbering: bool,
+    /// Give each customer a profile with a name, an e-mail address and a postal address
+    #[arg(long)]
+    pub profiles: bool,
 }
 
 /// One node with its customers.
@@ -68,20 +76,22 @@ struct CustomerBase {
 
 /// Prints a line for each step.
 pub async fn run(options: &Options) -> Result<()> {
-    let (Options { population, customers, months, reports, probe, tax_change }, folder) =
+    let (Options { population, customers, months, reports, probe, tax_change, numbering, profiles }, folder) =
         (options.clone(), tempfile::tempdir()?);
     let node = Process::start(folder.path().join("node"), "127.0.0.1:0", &[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
     let base = CustomerBase { population, customers, node, client: client.with_deadline(Duration::from_secs(120)) };
-    apply(&base.client, "catalogue", population.catalogue(population.cents())).await?;
+    let issuer = if numbering { NUMBERING } else { "" };
+    let catalogue = population.catalogue(population.cents()).replacen("meters:", &format!("{issuer}meters:"), 1);
+    apply(&base.client, "catalogue", catalogue.clone()).await?;
     println!("{population:?}, {customers} customers · {}", process::machine());
     let header = ["wall s", "node µs", "client µs", "MiB now", "MiB peak"];
     println!("{:<18}{}", "step", header.map(|name| format!("{name:>11}")).concat());
 
-    base.step("import", base.import()).await?;
+    base.step("import", base.import(profiles)).await?;
     let tax_percent = tax_change.map_or(TAX_PERCENT, i128::from);
     if tax_change.is_some() {
-        let documents = population.catalogue(population.cents()) + &population.tax_change(tax_percent);
+        let documents = catalogue + &population.tax_change(tax_percent);
         base.step("tax change", apply(&base.client, "tax", documents)).await?;
     }
     let mut cycle: CycleId = FIRST.parse()?;
@@ -129,17 +139,24 @@ impl CustomerBase {
         Ok(())
     }
 
-    async fn import(&self) -> Result<()> {
-        let row = |number: u32| CustomerRow {
+    async fn import(&self, profiles: bool) -> Result<()> {
+        let profile = |number: u32| CreateCustomerRequest {
+            name: format!("Customer {number} Ltd"),
+            email: format!("billing@c{number}.example"),
+            address: vec![format!("{number} Main Street"), "Springfield".to_owned()],
+            country: "US".to_owned(),
+            ..CreateCustomerRequest::default()
+        };
+        let row = |number: u32| CreateCustomerRequest {
             customer: format!("c{number}"),
             contract: self.population.contract_of(number).to_owned(),
-            ..CustomerRow::default()
+            ..if profiles { profile(number) } else { CreateCustomerRequest::default() }
         };
         let call = |some: std::ops::Range<u32>| async move {
             let (catalogue, close, since) = ("list".to_owned(), "manual".to_owned(), format!("{FIRST}-01"));
             let (contracts, rows) = (self.population.contracts(), some.map(row).collect());
-            let request = ImportRequest { catalogue, close, since, contracts, rows, ..Default::default() };
-            let reply = self.client.import(request).await?;
+            let request = ImportCustomersRequest { catalogue, close, since, contracts, rows, ..Default::default() };
+            let reply = self.client.import_customers(request).await?;
             ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
             Ok(())
         };

@@ -197,6 +197,11 @@ impl Client {
         self.ask(Target::Any, rpc::usage::RESOLVE, request).await
     }
 
+    /// The calendars of those customers, among up to 1,000, whose cycles are not the months of UTC.
+    pub async fn calendars(&self, request: proto::CalendarsRequest) -> Result<proto::CalendarsReply, Error> {
+        self.ask(Target::Any, rpc::usage::CALENDARS, request).await
+    }
+
     /// A page of the hierarchies, or of the accounts of one.
     pub async fn list_accounts(&self, request: proto::ListAccountsRequest) -> Result<proto::ListAccountsReply, Error> {
         let target = if request.customer.is_empty() { Target::Any } else { Target::Slot(slot_of(&request.customer)) };

@@ -1,6 +1,8 @@
 //! The binary `reckoner` as a user meets it: its exit codes, its words, a whole cycle by the quickstart's files, and an
 //! orderly stop by a signal.
 
+#[path = "binary/files.rs"]
+mod files;
 #[cfg(feature = "kafka")]
 #[path = "binary/kafka.rs"]
 mod kafka;

@@ -84,7 +84,12 @@ fn a_limit_is_told() {
 
 #[test]
 fn files_of_other_programs_are_pushed() {
-    check_page("docs/usage/records.md", Comparison::Lines);
+    check_page("docs/usage/files.md", Comparison::Lines);
+}
+
+#[test]
+fn an_export_that_is_downloaded_again_replaces_its_totals() {
+    check_page("docs/usage/restate.md", Comparison::Lines);
 }
 
 #[test]

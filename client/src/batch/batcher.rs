@@ -63,7 +63,7 @@ impl Batcher {
         config: BatchSettings,
         sink: impl Sink,
     ) -> Result<Batcher, Error> {
-        Batcher::start(client, producer, Some(epoch), config, Box::new(sink)).await
+        Batcher::start(client, producer, (Some(epoch), None), config, Box::new(sink)).await
     }
 
     /// A producer whose records are known by their ids.
@@ -73,13 +73,25 @@ impl Batcher {
         config: BatchSettings,
         sink: impl Sink,
     ) -> Result<Batcher, Error> {
-        Batcher::start(client, producer, None, config, Box::new(sink)).await
+        Batcher::start(client, producer, (None, None), config, Box::new(sink)).await
+    }
+
+    /// A producer whose records are totals from an export of that time. Each replaces the total that the producer last
+    /// sent for its series and start. Ids only label the verdicts, and no record may have `corrects`.
+    pub async fn of_totals(
+        client: Client,
+        producer: ProducerId,
+        as_of: Timestamp,
+        config: BatchSettings,
+        sink: impl Sink,
+    ) -> Result<Batcher, Error> {
+        Batcher::start(client, producer, (None, Some(as_of)), config, Box::new(sink)).await
     }
 
     async fn start(
         client: Client,
         producer: ProducerId,
-        epoch: Option<u64>,
+        (epoch, totals_as_of): (Option<u64>, Option<Timestamp>),
         config: BatchSettings,
         sink: Box<dyn Sink>,
     ) -> Result<Batcher, Error> {
@@ -106,6 +118,7 @@ impl Batcher {
             config,
             producer,
             epoch,
+            totals_as_of,
             outstanding: AtomicU64::new(0),
             work: Notify::new(),
             done: Notify::new(),

@@ -12,7 +12,7 @@ use reckoner_shard::base::text::is_same_text;
 use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
 use reckoner_shard::usage::series::Dimensions;
 
-use crate::files::written::RecordView;
+use crate::files::written::{BareDays, RecordView};
 
 /// The texts of [`BufferedRecord`]s.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +31,7 @@ pub struct BufferedRecord {
     /// Numbers the distinct dimensions in the buffer, from 0.
     pub dimensions: u32,
     pub values: RecordValues,
+    pub days: BareDays,
     id: Range<u32>,
     /// The id of the corrected record lies between `id` and here.
     corrects_end: u32,
@@ -52,7 +53,7 @@ impl RecordBuffer {
         let id = begin..self.ids.len() as u32;
         self.ids.push_str(view.corrects.unwrap_or_default());
         let (account, corrects_end) = (view.account.clone(), self.ids.len() as u32);
-        Ok(BufferedRecord { account, dimensions, values: view.values, id, corrects_end })
+        Ok(BufferedRecord { account, dimensions, values: view.values, days: view.days, id, corrects_end })
     }
 
     pub fn id(&self, record: &BufferedRecord) -> &str {
@@ -80,6 +81,7 @@ impl RecordBuffer {
             region,
             attributes: attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
             values: record.values,
+            days: record.days,
             corrects: Some(self.corrects(record)).filter(|id| !id.is_empty()),
         };
         view.to_record()

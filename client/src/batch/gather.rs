@@ -107,6 +107,8 @@ pub(super) struct BatcherShared {
     pub producer: ProducerId,
     /// `None`: by id.
     pub epoch: Option<u64>,
+    /// Set if the records are restated totals.
+    pub totals_as_of: Option<reckoner_shard::base::time::Timestamp>,
     pub room: Arc<Semaphore>,
     /// Records pushed and not answered.
     pub outstanding: AtomicU64,

@@ -2,7 +2,8 @@
 
 use csv::StringRecord;
 
-use super::table::cell;
+use super::table::cells::{cell, check_intact, may_be_damaged};
+use super::table::headings::{FieldNames, listed};
 use super::written::RecordTexts;
 
 /// The fields of a record that have a column of their own.
@@ -40,83 +41,40 @@ pub struct Columns {
     /// In the order of [`FIELDS`].
     positions: [Option<usize>; FIELDS.len()],
     attributes: Vec<(usize, String)>,
-    /// Columns without a name, as a separator at the end of every line leaves one: they have to be empty.
+    /// Columns after the last one with a name, as a separator at the end of every line leaves one. They must be empty.
     unnamed: Vec<usize>,
-    /// Columns that belong to no field; only where the user named some.
+    /// Columns that belong to no field.
     pub left_out: Vec<String>,
 }
 
-/// Columns are compared with each other, and every row is searched for each.
-const COLUMNS_MAX: usize = 1_000;
-
 impl Columns {
-    /// Reads a header. Without `renamed` every column has to be known: one that is misspelt must not be passed over.
+    /// Reads a header. Other columns are ignored, but without `renamed` a misspelt field is an error.
     pub fn of(header: &StringRecord, renamed: &[ColumnName], fixed: &[ColumnName]) -> Result<Columns, String> {
-        if header.len() > COLUMNS_MAX {
+        let names = field_names(renamed);
+        let headings = names.match_header(header)?;
+        let is_missing = |field: &&&str| !headings.has(field) && fixed.iter().all(|own| own.field != ***field);
+        if let Some(field) = NEEDED.iter().find(is_missing) {
             return Err(format!(
-                "the header has {} columns, but at most {COLUMNS_MAX} are supported; remove some columns",
-                header.len()
-            ));
-        }
-        if let Some(absent) = renamed.iter().find(|own| !header.iter().any(|name| name == own.column)) {
-            return Err(format!(
-                "the file has no column '{}'; its columns are {}",
-                absent.column,
-                quoted(header.iter())
-            ));
-        }
-        let mut columns = Columns::default();
-        for (at, name) in header.iter().enumerate() {
-            let field = match renamed.iter().find(|own| own.column == name) {
-                Some(own) => own.field.clone(),
-                // A column of that name gives way to the one that was named.
-                None if renamed.iter().any(|own| own.field == plain(name)) => String::new(),
-                None => plain(name),
-            };
-            columns.add(at, name, &field, !renamed.is_empty())?;
-        }
-        let missing = NEEDED
-            .iter()
-            .find(|field| columns.position(field).is_none() && fixed.iter().all(|own| own.field != **field));
-        match missing {
-            None => Ok(columns),
-            Some(field) => Err(format!(
                 "column '{field}' is missing; if the file has it under another name, use --column {field}=NAME. To \
-                 give all records the same value, use --set {field}=VALUE. The supported columns are {}",
-                words()
-            )),
+                 give all records the same value, use --set {field}=VALUE. The file's columns are {}",
+                listed(header.iter())
+            ));
         }
-    }
+        names.check_spelling(&headings)?;
 
-    fn add(&mut self, at: usize, name: &str, field: &str, may_leave_out: bool) -> Result<(), String> {
-        if let Some(position) = FIELDS.iter().position(|known| *known == field) {
-            return match self.positions[position].replace(at) {
-                None => Ok(()),
-                Some(_) => Err(format!("column '{field}' appears twice; remove one")),
-            };
-        }
-        if name.is_empty() {
-            self.unnamed.push(at);
-            return Ok(());
-        }
-        match field.strip_prefix(ATTRIBUTE) {
-            Some(attribute) if self.attributes.iter().any(|(_, known)| known == attribute) => {
-                return Err(format!("column '{field}' appears twice; remove one"));
-            }
-            Some(attribute) if !attribute.is_empty() => self.attributes.push((at, attribute.to_owned())),
-            _ if may_leave_out => self.left_out.push(name.to_owned()),
-            _ => {
-                return Err(format!(
-                    "column '{name}' is not recognised; rename it, or map it to a field with --column FIELD=NAME. When \
-                     --column is used, all unrecognised columns are ignored. The supported columns are {}",
-                    words()
-                ));
+        let unnamed = (0..header.len()).rev().take_while(|at| header[*at].is_empty()).collect();
+        let mut columns = Columns { unnamed, left_out: headings.ignored, ..Columns::default() };
+        for (field, at) in headings.fields {
+            match FIELDS.iter().position(|known| *known == field) {
+                Some(position) => columns.positions[position] = Some(at),
+                None => columns.attributes.extend(field.strip_prefix(ATTRIBUTE).map(|name| (at, name.to_owned()))),
             }
         }
-        Ok(())
+        Ok(columns)
     }
 
-    fn position(&self, field: &str) -> Option<usize> {
+    /// The column of a field.
+    pub(crate) fn position(&self, field: &str) -> Option<usize> {
         FIELDS.iter().position(|known| *known == field).and_then(|position| self.positions[position])
     }
 
@@ -125,6 +83,9 @@ impl Columns {
         let attributes = self.attributes.iter().map(|(at, name)| (name.as_str(), cell(row, *at)));
         let attributes = attributes.filter(|(_, value)| !value.is_empty());
         let cell = |position: usize| self.positions[position].map_or("", |at| cell(row, at));
+        // Databases write these for a missing value.
+        let optional =
+            |position: usize| Some(cell(position)).filter(|text| !matches!(*text, "NULL" | "\\N")).unwrap_or_default();
         RecordTexts {
             id: cell(0),
             account: cell(1),
@@ -134,9 +95,9 @@ impl Columns {
             region: cell(5),
             quantity: cell(6),
             start: cell(7),
-            end: cell(8),
-            amount: cell(9),
-            corrects: cell(10),
+            end: optional(8),
+            amount: optional(9),
+            corrects: optional(10),
             attributes: attributes.collect(),
         }
     }
@@ -148,35 +109,34 @@ impl Columns {
                 "the value '{cell}' is in a column that has no name; add the column's name to the header"
             ));
         }
-        if memchr::memchr(b'+', row.as_slice().as_bytes()).is_none() {
+        if !may_be_damaged(row) {
             return Ok(());
         }
-        // Digits of it are gone, and two ids may look the same.
-        let mut cells = self.positions.iter().flatten().map(|at| cell(row, *at));
-        match cells.find(|cell| is_shortened(cell)) {
-            None => Ok(()),
-            Some(cell) => Err(format!(
-                "'{cell}' was shortened by a spreadsheet to scientific notation, so digits are lost; format the column \
-                 as text or as a number without an exponent, and save the file again"
-            )),
-        }
+        let fields = FIELDS.into_iter().zip(self.positions).filter_map(|(field, at)| Some((at?, field)));
+        let mut all = fields.chain(self.attributes.iter().map(|(at, name)| (*at, name.as_str())));
+        all.try_for_each(|(at, field)| check_intact(field, cell(row, at), ["quantity", "amount"].contains(&field)))
     }
 }
 
-/// `2.02409E+11`.
-fn is_shortened(cell: &str) -> bool {
-    let Some((digits, power)) = cell.split_once("E+") else { return false };
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    is_digits(power) && is_digits(&digits.trim_start_matches('-').replacen('.', "", 1))
+pub(crate) fn field_names(renamed: &[ColumnName]) -> FieldNames<'_> {
+    let renamed = renamed.iter().map(|own| (own.field.as_str(), own.column.as_str())).collect();
+    FieldNames { known: &FIELDS, field_of: &field_of, renamed }
 }
 
-/// `Usage Type` is `usage_type`; the name of an attribute stays as it is.
-fn plain(name: &str) -> String {
-    if name.starts_with(ATTRIBUTE) { name.to_owned() } else { name.to_ascii_lowercase().replace([' ', '-'], "_") }
+/// How many columns a file needs, given the fields that `--set` supplies.
+pub(crate) fn columns_needed(fixed: &[ColumnName]) -> usize {
+    NEEDED.iter().filter(|field| fixed.iter().all(|own| own.field != **field)).count()
 }
 
-fn quoted<'n>(names: impl Iterator<Item = &'n str>) -> String {
-    names.map(|name| format!("'{name}'")).collect::<Vec<_>>().join(", ")
+/// `Usage Type` is `usage_type`. The name of an attribute keeps its case, unless the whole heading is capitalised.
+fn field_of(heading: &str) -> Option<String> {
+    let plain = match heading.starts_with(ATTRIBUTE) {
+        true => heading.to_owned(),
+        false => heading.to_ascii_lowercase().replace([' ', '-'], "_"),
+    };
+    let is_attribute = plain.strip_prefix(ATTRIBUTE).is_some_and(|name| !name.is_empty());
+    let plain = if plain == "usagetype" { "usage_type".to_owned() } else { plain };
+    (is_attribute || FIELDS.contains(&&*plain)).then_some(plain)
 }
 
 fn words() -> String {
@@ -206,20 +166,17 @@ mod tests {
         check("Account,Service,Usage Type,Quantity,START", &[], Ok(&[]));
         check("account,service,usage_type,quantity", &[], Err("'start' is missing"));
         check(&format!("{good},"), &[], Ok(&[]));
-        check(&format!("{good},colour"), &[], Err("'colour' is not recognised"));
+        check(&format!("{good},colour"), &[], Ok(&["colour"]));
+        check(&format!("{good},regoin"), &[], Err("'regoin' is not recognised, but looks like 'region'"));
+        check(
+            "Customer No.,service,UsageType,quantity,start",
+            &["account=customer no", "id=start", "start=start"],
+            Ok(&[]),
+        );
         check(&format!("{good},quantity"), &[], Err("'quantity' appears twice"));
         check("customer,service,usage_type,quantity,start,colour", &["account=customer"], Ok(&["colour"]));
         check(&format!("{good},net"), &["quantity=net"], Ok(&["quantity"]));
         check(good, &["quantity=net"], Err("no column 'net'"));
         assert!("colour=x".parse::<ColumnName>().is_err());
-    }
-
-    #[test]
-    fn cells_without_all_their_digits_are_found() {
-        for (cell, expected) in
-            [("2.02409E+11", true), ("1E+05", true), ("1e+05", false), ("E+05", false), ("ME+1", false)]
-        {
-            assert_eq!(is_shortened(cell), expected, "{cell}");
-        }
     }
 }

@@ -1,14 +1,21 @@
-//! Reads files with one row for each customer: CSV as spreadsheets save it, and JSON Lines.
+//! Reads files with one row for each customer: tables as spreadsheets save them, and JSON Lines.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, Read as _};
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 
-use csv::StringRecord;
-use serde::de::DeserializeOwned;
+use clap::Args;
 use serde_json::value::RawValue;
 
-use super::input::Input;
-use super::table::separator_of;
+use super::columns::ColumnName;
+use super::input::{Input, OpenInput};
+use super::rows::json::json_fault;
+use super::table::cells::{cell, check_intact};
+use super::table::headings::{FieldNames, is_alike, listed};
+use super::table::numbers::{DecimalMark, read_number};
+use super::table::options::TableOptions;
+use super::table::reader::{ExpectedHeader, RowFault, TableReader};
+use super::table::times::TimeReader;
 use super::written::Value;
 use crate::error::Error;
 use crate::proto::CreateCustomerRequest;
@@ -38,32 +45,78 @@ const COLUMNS: [&str; 16] = [
 const METADATA_COLUMN: &str = "metadata.KEY";
 const METADATA_PREFIX: &str = "metadata.";
 
-/// The header is looked for in this many bytes when the separator is chosen.
-const HEADER_BYTES_MAX: u64 = 64 << 10;
+/// The columns that hold numbers and days, in imports of customers and of payers.
+const NUMBERS: [&str; 2] = ["seats", "amount"];
+const DAYS: [&str; 3] = ["since", "due", "signed"];
 
 /// The number of a line, and its row or why it has none.
 pub type Line<R> = (u64, Result<R, String>);
 type Lines<R> = Box<dyn Iterator<Item = Line<R>> + Send>;
+/// The texts of a row, by column.
+pub type Cells = BTreeMap<String, String>;
 
-/// The rows of a customer import.
-pub fn customers(input: &Input) -> Result<Lines<CreateCustomerRequest>, Error> {
-    if input.first_letter() == Some(b'[') {
-        return Err(
-            input.failed(&"the file is a JSON array; write one object on each line, for example with jq -c '.[]'")
-        );
+/// How the file of an import is read.
+#[derive(Args, Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ImportOptions {
+    /// Read a field from a column that has a different name, such as `customer=Account No`. Can be repeated
+    #[arg(long = "column", value_name = "FIELD=NAME", value_parser = assignment)]
+    pub columns: Vec<ColumnName>,
+    /// Set a field to the same value in all rows. Can be repeated
+    #[arg(long = "set", value_name = "FIELD=VALUE", value_parser = assignment)]
+    pub fixed: Vec<ColumnName>,
+    /// Read numbers with a decimal comma, such as 1.234,5
+    #[arg(long)]
+    pub decimal_comma: bool,
+    #[command(flatten)]
+    pub table: TableOptions,
+}
+
+fn assignment(text: &str) -> Result<ColumnName, String> {
+    let (field, column) = text.split_once('=').ok_or("expected a field name, '=' and a value")?;
+    Ok(ColumnName { field: field.trim().to_owned(), column: column.trim().to_owned() })
+}
+
+impl ImportOptions {
+    pub(crate) fn open(&self, path: &Path) -> Result<Input, Error> {
+        OpenInput::new(path)?.read_table(&self.table)
     }
-    if input.first_letter() == Some(b'{') {
-        let lines = (1..).zip(input.text()?.split(b'\n').map_while(Result::ok));
-        let lines = lines.filter(|(_, text)| !text.trim_ascii().is_empty());
-        return Ok(Box::new(lines.map(|(line, text)| (line, json_cells(&text).and_then(customer_of)))));
+
+    fn with_fixed(&self, mut cells: Cells) -> Cells {
+        cells.extend(self.fixed.iter().map(|own| (own.field.clone(), own.column.clone())));
+        cells
     }
-    Ok(Box::new(csv_lines(input, &COLUMNS)?.map(|(line, cells)| (line, cells.and_then(customer_of)))))
+}
+
+/// The rows of a customer import. `notes` receives what is skipped.
+pub fn customers(
+    input: &Input,
+    options: &ImportOptions,
+    notes: &mut Vec<String>,
+) -> Result<Lines<CreateCustomerRequest>, Error> {
+    let rows: Lines<Cells> = match input.first_letter() {
+        Some(b'[') => {
+            return Err(
+                input.failed(&"the file is a JSON array; write one object on each line, for example with jq -c '.[]'")
+            );
+        }
+        Some(b'{') if !options.columns.is_empty() => {
+            return Err(input.failed(&"--column applies only to tables; rename the JSON properties instead"));
+        }
+        Some(b'{') => {
+            let lines = (1..).zip(BufReader::new(input.source().reader()).split(b'\n').map_while(Result::ok));
+            let (lines, options) = (lines.filter(|(_, text)| !text.trim_ascii().is_empty()), options.clone());
+            Box::new(lines.map(move |(line, text)| (line, json_cells(&text).map(|cells| options.with_fixed(cells)))))
+        }
+        _ => table_lines(input, &COLUMNS, options, notes)?,
+    };
+    Ok(Box::new(rows.map(|(line, cells)| (line, cells.and_then(customer_of)))))
 }
 
 /// Flattens a JSON object to the cells of a CSV row.
-fn json_cells(text: &[u8]) -> Result<BTreeMap<String, String>, String> {
+fn json_cells(text: &[u8]) -> Result<Cells, String> {
     let fields: BTreeMap<String, &RawValue> =
-        serde_json::from_slice(text).map_err(|why| format!("the line is not one JSON object: {why}"))?;
+        serde_json::from_slice(text).map_err(|why| format!("the line is not one JSON object: {}", json_fault(&why)))?;
     let mut cells = BTreeMap::new();
     for (name, raw) in fields {
         if name == "metadata" {
@@ -82,7 +135,7 @@ fn json_cells(text: &[u8]) -> Result<BTreeMap<String, String>, String> {
     Ok(cells)
 }
 
-fn customer_of(cells: BTreeMap<String, String>) -> Result<CreateCustomerRequest, String> {
+fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
     let (mut row, mut metadata) = (CreateCustomerRequest::default(), BTreeMap::new());
     for (name, value) in cells {
         match name.as_str() {
@@ -91,12 +144,6 @@ fn customer_of(cells: BTreeMap<String, String>) -> Result<CreateCustomerRequest,
             "contract" => row.contract = value,
             "catalogue" => row.catalogue = value,
             "plan" => row.plan = value,
-            "seats" if may_group_thousands(&value) => {
-                let whole = value.replace('.', "");
-                return Err(format!(
-                    "`seats` {value} is ambiguous; write {whole} for thousands, or {value}0 for a fraction"
-                ));
-            }
             "seats" => row.seats = value,
             "name" => row.name = value,
             "email" => row.email = value,
@@ -116,87 +163,106 @@ fn customer_of(cells: BTreeMap<String, String>) -> Result<CreateCustomerRequest,
     Ok(row)
 }
 
-/// Some spreadsheets write 1200 as `1.200`.
-fn may_group_thousands(number: &str) -> bool {
-    number.split_once('.').is_some_and(|(whole, rest)| matches!(whole.parse(), Ok(1..=999_u16)) && rest.len() == 3)
-}
-
-/// The rows of a CSV file that has the column `customer`, which is the first of `columns`, and any of the others.
-pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result<Lines<R>, Error> {
-    let mut beginning = input.text()?.take(HEADER_BYTES_MAX).split(b'\n').map_while(Result::ok);
-    let first_line = beginning.find(|line| !line.trim_ascii().is_empty()).unwrap_or_default();
-
-    // Every row ends with a line feed, so the reader then stands in the line after it. A carriage return is trimmed.
-    let mut form = csv::ReaderBuilder::new();
-    form.delimiter(separator_of(&first_line)).has_headers(false);
-    form.trim(csv::Trim::All).flexible(true).terminator(csv::Terminator::Any(b'\n'));
-    let mut records = form.from_reader(input.text()?.chain(&b"\n"[..])).into_records();
-    let numbered = std::iter::from_fn(move || Some((records.next()?, records.reader().position().line() - 1)));
-    let mut numbered = numbered
-        .filter(|(record, _)| !record.as_ref().is_ok_and(|cells| cells.iter().all(str::is_empty)))
-        .map(|(record, line)| (line, record.map_err(unreadable)));
-
-    let written = numbered.next().map_or(Ok(StringRecord::new()), |(_, record)| record);
-    let header = written.and_then(|written| header_of(&written, columns)).map_err(|why| input.failed(&why))?;
-    let names: StringRecord = header.iter().filter(|name| !name.is_empty()).collect();
-    Ok(Box::new(numbered.map(move |(line, record)| {
-        let cells = record.and_then(|record| named_cells(&record, &header));
-        (line, cells.and_then(|cells| cells.deserialize(Some(&names)).map_err(unreadable)))
-    })))
-}
-
-fn unreadable(error: csv::Error) -> String {
-    match error.kind() {
-        csv::ErrorKind::Utf8 { .. } => "the row is not UTF-8; save the file as UTF-8".to_owned(),
-        _ => error.to_string(),
+/// The rows of a table that has the column `customer` and any of the other `columns`.
+pub fn table_lines(
+    input: &Input,
+    columns: &[&str],
+    options: &ImportOptions,
+    notes: &mut Vec<String>,
+) -> Result<Lines<Cells>, Error> {
+    let field_of = |heading: &str| column_of(heading, columns);
+    let is_unknown = |own: &&ColumnName| field_of(&own.field).as_ref() != Some(&own.field);
+    if let Some(own) = options.columns.iter().chain(&options.fixed).find(is_unknown) {
+        return Err(Error::invalid(format!(
+            "the import has no field '{}'; the fields are {}",
+            own.field,
+            columns.join(", ")
+        )));
     }
+    let renamed = options.columns.iter().map(|own| (own.field.as_str(), own.column.as_str())).collect();
+    let names = FieldNames { known: columns, field_of: &field_of, renamed };
+    let expected = ExpectedHeader { is_known: &|heading| names.is_known(heading), enough: usize::MAX };
+    let reader =
+        TableReader::new(&input.source(), options.table.separator, &expected).map_err(|why| input.failed(&why))?;
+
+    let headings = names.match_header(reader.header()).map_err(|why| input.failed(&why))?;
+    if !headings.has("customer") && options.fixed.iter().all(|own| own.field != "customer") {
+        return Err(input.failed(&format!(
+            "the header must include the column `customer`; if the file has it under another name, use --column \
+             customer=NAME. The file's columns are {}, and the import's are {}",
+            listed(reader.header().iter()),
+            columns.join(", ")
+        )));
+    }
+    names.check_spelling(&headings).map_err(|why| input.failed(&why))?;
+    notes.extend(reader.title_note());
+    notes.extend((!headings.ignored.is_empty()).then(|| {
+        let ignored = listed(headings.ignored.iter().map(String::as_str));
+        format!("ignoring columns that are not mapped to a field: {ignored}; to read one, use --column FIELD=NAME")
+    }));
+
+    let times = TimeReader::new(options.table.time_format.clone(), options.table.zone.clone());
+    Ok(Box::new(ImportTable { reader, fields: headings.fields, options: options.clone(), times, has_failed: false }))
 }
 
-/// The column for each heading. Case and punctuation do not matter, so `Tax ID` is `tax_id`.
-fn header_of(written: &StringRecord, columns: &[&str]) -> Result<Vec<String>, String> {
-    let letters = |name: &str| name.replace(|letter: char| !letter.is_alphanumeric(), "").to_lowercase();
-    let column_of = |heading: &str| match heading.split_at_checked(METADATA_PREFIX.len()) {
-        _ if heading.is_empty() => Some(String::new()),
+/// The column for a heading. Case and punctuation do not matter, so `Tax ID` is `tax_id`.
+fn column_of(heading: &str, columns: &[&str]) -> Option<String> {
+    match heading.split_at_checked(METADATA_PREFIX.len()) {
         Some((prefix, key)) if prefix.eq_ignore_ascii_case(METADATA_PREFIX) && columns.contains(&METADATA_COLUMN) => {
             (!key.contains(char::is_control)).then(|| format!("{METADATA_PREFIX}{key}"))
         }
-        _ => columns.iter().find(|column| letters(column) == letters(heading)).map(ToString::to_string),
-    };
-    let header = written.iter().map(column_of).collect::<Option<Vec<String>>>();
-    let header = header.filter(|names| names.iter().any(|name| name == "customer")).ok_or_else(|| {
-        let (found, known) = (Vec::from_iter(written).join(", "), columns[1..].join(", "));
-        if found.contains('\r') {
-            return "the lines end with a carriage return alone; save the file with LF or CRLF line ends".to_owned();
-        }
-        format!(
-            "the CSV header [{found:.200}] is not valid; the first row must include the column `customer`, and may \
-             also include only these columns: {known}"
-        )
-    })?;
-    let mut sorted: Vec<&String> = header.iter().filter(|name| !name.is_empty()).collect();
-    sorted.sort_unstable();
-    match sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-        Some(pair) => Err(format!("the CSV header has the column `{:.80}` twice; remove one", pair[0])),
-        None => Ok(header),
+        _ => columns.iter().find(|column| is_alike(column, heading)).map(ToString::to_string),
     }
 }
 
-/// Spreadsheets write unused columns without a heading.
-fn named_cells(record: &StringRecord, header: &[String]) -> Result<StringRecord, String> {
-    let (found, expected) = (record.len(), header.len());
-    if found != expected {
-        return Err(format!("the row has {found} cells, but the header has {expected}; check the commas and quotes"));
+struct ImportTable {
+    reader: TableReader,
+    /// Each field with its column.
+    fields: Vec<(String, usize)>,
+    options: ImportOptions,
+    times: TimeReader,
+    has_failed: bool,
+}
+
+impl ImportTable {
+    fn value(&self, field: &str, at: usize) -> Result<String, String> {
+        let (text, is_number) = (cell(self.reader.cells(), at), NUMBERS.contains(&field));
+        check_intact(field, text, is_number)?;
+        let value = if is_number && !self.reader.is_typed_number(at) {
+            let mark = DecimalMark::chosen(self.options.decimal_comma, self.options.table.decimal_point);
+            // Seats are whole numbers nearly always, so 1.200 is doubtful in any file.
+            let suggests_comma = || field == "seats" || self.reader.suggests_decimal_comma(&[at]);
+            read_number(text, mark, suggests_comma).map(|number| number.into_owned())
+        } else if DAYS.contains(&field) {
+            self.times.read_day(text)
+        } else {
+            Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+        };
+        value.map_err(|why| format!("{field}: {why}"))
     }
-    let cells = || header.iter().zip(record);
-    if let Some((_, cell)) = cells().find(|(name, cell)| name.is_empty() && !cell.is_empty()) {
-        return Err(format!("'{cell:.40}' is in a column without a heading; name or remove the column"));
+}
+
+impl Iterator for ImportTable {
+    type Item = Line<Cells>;
+
+    fn next(&mut self) -> Option<Line<Cells>> {
+        while !self.has_failed {
+            let row = match self.reader.next_row() {
+                Ok(row) => row?,
+                Err(error) => {
+                    self.has_failed = true;
+                    return Some((0, Err(format!("{error}; the remaining rows were not read"))));
+                }
+            };
+            let cells = match row.fault {
+                Some(RowFault::RepeatedHeader) => continue,
+                Some(fault) => Err(fault.message().to_owned()),
+                None => self.fields.iter().map(|(field, at)| Ok((field.clone(), self.value(field, *at)?))).collect(),
+            };
+            return Some((row.line, cells.map(|cells| self.options.with_fixed(cells))));
+        }
+        None
     }
-    if cells().any(|(name, cell)| name == "customer" && cell == name)
-        && cells().filter(|(name, cell)| name == cell).count() > 1
-    {
-        return Err("the row repeats the header; remove it".to_owned());
-    }
-    Ok(cells().filter(|(name, _)| !name.is_empty()).map(|(_, cell)| cell).collect())
 }
 
 #[cfg(test)]
@@ -206,7 +272,11 @@ mod tests {
     fn first_row(text: &str) -> Result<CreateCustomerRequest, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        customers(&Input::open(file.path()).unwrap()).map_err(|error| error.to_string())?.next().unwrap().1
+        customers(&Input::open(file.path()).unwrap(), &ImportOptions::default(), &mut Vec::new())
+            .map_err(|error| error.to_string())?
+            .next()
+            .unwrap()
+            .1
     }
 
     #[test]
@@ -214,6 +284,7 @@ mod tests {
         for text in [
             "customer,tax_id,address_2,address,seats,metadata.crm\n007,DE1,b,a,5,042",
             "\u{feff}\r\nCustomer;Tax ID;Address;Seats;Metadata.crm;\r\n;;;;;\r\n007; DE1;\"a\nb\";5;042;\r\n",
+            "Customers\n\ncustomer|notes|tax_id|address|seats|metadata.crm\n007|x|DE1|\"a\r\nb\"|5|042\n",
             r#"{"customer":"007","tax_id":"DE1","address":["a","b"],"seats":5,"metadata":{"crm":"042"},"name":null}"#,
         ] {
             let row = first_row(text).unwrap();
@@ -228,7 +299,10 @@ mod tests {
             ("customer;seats\na;1.200", "ambiguous"),
             ("customer,email,E-Mail\na,,", "twice"),
             ("customer,\na,b", "without a heading"),
-            ("customer,name\ncustomer,name", "repeats the header"),
+            ("customer,plna\na,b", "looks like 'plan'"),
+            ("customer\n#N/A", "spreadsheet error"),
+            ("customer\n1.23457E+11", "shortened"),
+            ("customer,since\na,10/03/2026", "--time-format"),
             (r#"{"customer":"a","mail":""}"#, "unknown field `mail`"),
             ("[]", "JSON array"),
         ] {

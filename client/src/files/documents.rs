@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -210,13 +209,7 @@ pub fn load(path: &Path) -> Result<Arc<Source>, Error> {
             "the file has {size} bytes, but the limit is {FILE_BYTES_MAX}; split it into smaller files"
         )));
     }
-    let mut bytes = Vec::with_capacity(size as usize);
-    input.text()?.read_to_end(&mut bytes).map_err(|error| input.failed(&error))?;
-    let text = String::from_utf8(bytes).map_err(|error| {
-        let line =
-            error.as_bytes()[..error.utf8_error().valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-        input.failed(&format!("line {line} is not UTF-8; save the file as UTF-8"))
-    })?;
+    let text = input.to_text()?;
     Ok(Arc::new(Source { name: input.name, text }))
 }
 

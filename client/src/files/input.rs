@@ -1,10 +1,13 @@
-//! What a command reads: a file, or a stream such as standard input, which is first written to a temporary file because
-//! everything is read twice. Also how files begin that are no text in UTF-8. What the lines mean is [`super::usage`]'s.
+//! The input of a command: a file, or a stream such as standard input. A stream is first written to a temporary file,
+//! because most commands read their input twice.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use super::table::decode::{document_text, table_text};
+use super::table::options::TableOptions;
+use super::table::source::Source;
 use crate::error::Error;
 
 /// The path that stands for standard input.
@@ -14,12 +17,14 @@ pub const BUFFER_BYTES: usize = 256 * 1024;
 /// So much of a file tells what it is.
 const BEGINNING_BYTES: usize = 4_096;
 
-/// Bytes that can be read again from the beginning, by one reader at a time.
+/// Text that can be read again from the beginning. A compressed or differently encoded file has been converted.
 #[derive(Debug)]
 pub struct Input {
     /// As the user named it.
     pub name: String,
-    file: File,
+    /// Assumptions that were made in decoding the file.
+    pub notes: Vec<String>,
+    bytes: Source,
     /// Length of the byte-order mark before the text.
     mark: u64,
     /// The first bytes of the text.
@@ -53,12 +58,22 @@ impl OpenInput {
         Ok(if kind.is_file() { OpenInput::File(name, file) } else { OpenInput::Stream(name, Box::new(file)) })
     }
 
-    /// Reads a stream to its end, and looks at how the text begins.
+    /// Reads a stream to its end. The text may be gzipped, and may be UTF-16.
     pub fn read(self) -> Result<Input, Error> {
-        let (name, mut file) = match self {
+        self.read_as(|source, _| document_text(source))
+    }
+
+    /// The same for a table, which may also be a workbook, Parquet or text in another encoding.
+    pub fn read_table(self, options: &TableOptions) -> Result<Input, Error> {
+        self.read_as(|source, notes| table_text(source, options, notes))
+    }
+
+    fn read_as(self, decode: impl FnOnce(Source, &mut Vec<String>) -> Result<Source, String>) -> Result<Input, Error> {
+        let (name, file) = match self {
             OpenInput::File(name, file) => (name, file),
             OpenInput::Stream(name, mut stream) => {
-                let kept = keep(&mut stream);
+                let kept =
+                    tempfile::tempfile().and_then(|mut file| std::io::copy(&mut stream, &mut file).map(|_| file));
                 let failed = |error| {
                     Error::invalid(format!(
                         "cannot copy {name} to a temporary file in {}: {error}; set TMPDIR to a directory with free \
@@ -70,26 +85,14 @@ impl OpenInput {
                 (name, file)
             }
         };
-        let mut beginning = Vec::new();
-        let read = file.rewind().and_then(|()| (&file).take(BEGINNING_BYTES as u64).read_to_end(&mut beginning));
-        read.map_err(|error| Error::invalid(format!("cannot read {name}: {error}")))?;
-        let mark = text_begins(&beginning).map_err(|why| Error::invalid(format!("{name}: {why}")))?;
+        let unreadable = |error| Error::invalid(format!("cannot read {name}: {error}"));
+        let (invalid, mut notes) = (|why| Error::invalid(format!("{name}: {why}")), Vec::new());
+        let bytes = decode(Source::of_file(file).map_err(unreadable)?, &mut notes).map_err(invalid)?;
+        let mut beginning = bytes.beginning(BEGINNING_BYTES).map_err(unreadable)?;
+        let mark = text_begins(&beginning).map_err(invalid)?;
         beginning.drain(..mark);
-        Ok(Input { name, file, mark: mark as u64, beginning })
+        Ok(Input { name, notes, bytes, mark: mark as u64, beginning })
     }
-}
-
-/// Copies a stream into a temporary file that is gone with its last handle.
-fn keep(stream: &mut dyn Read) -> std::io::Result<File> {
-    let path = std::env::temp_dir().join(format!("reckoner-{}", uuid::Uuid::now_v7()));
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(&path)?;
-    std::fs::remove_file(&path)?;
-    std::io::copy(stream, &mut file)?;
-    Ok(file)
 }
 
 /// How many bytes of a byte-order mark come before the text; an error where it is no text in UTF-8.
@@ -120,31 +123,49 @@ impl Input {
         self.beginning.iter().copied().find(|byte| !byte.is_ascii_whitespace())
     }
 
-    /// The text, from its beginning.
+    /// The text, from its beginning. Only one such reader can be used at a time.
     pub fn text(&self) -> Result<BufReader<File>, Error> {
-        self.reader_at(self.mark)
+        let begin = || {
+            let mut file = self.bytes.file().expect("an input is always in a file").try_clone()?;
+            file.seek(SeekFrom::Start(self.mark))?;
+            Ok(BufReader::with_capacity(BUFFER_BYTES, file))
+        };
+        begin().map_err(|error: std::io::Error| self.failed(&error))
+    }
+
+    /// The text as it was when the file was opened.
+    pub fn source(&self) -> Source {
+        self.bytes.skip(self.mark)
+    }
+
+    /// All bytes, including a byte-order mark.
+    pub(crate) fn bytes(&self) -> impl BufRead + use<> {
+        BufReader::with_capacity(BUFFER_BYTES, self.bytes.reader())
+    }
+
+    /// The whole text. A byte that is not UTF-8 is an error that names its line.
+    pub fn to_text(&self) -> Result<String, Error> {
+        let bytes = self.source().beginning(usize::MAX).map_err(|error| self.failed(&error))?;
+        String::from_utf8(bytes).map_err(|error| {
+            let line = memchr::memchr_iter(b'\n', &error.as_bytes()[..error.utf8_error().valid_up_to()]).count() + 1;
+            self.failed(&format!("line {line} is not UTF-8; save the file as UTF-8"))
+        })
     }
 
     /// Bytes of the text.
     pub fn length(&self) -> Result<u64, Error> {
-        let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
-        Ok(length.saturating_sub(self.mark))
+        Ok(self.source().length())
     }
 
     /// Whether the last line has its line feed; so has a file without any.
     pub fn ends_with_line_feed(&self) -> Result<bool, Error> {
-        let mut last = [b'\n'];
-        if self.length()? > 0 {
-            let read = (&self.file).seek(SeekFrom::End(-1)).and_then(|_| (&self.file).read_exact(&mut last));
-            read.map_err(|error| self.failed(&error))?;
-        }
-        Ok(last == [b'\n'])
+        self.source().ends_with_line_feed().map_err(|error| self.failed(&error))
     }
 
     /// Lines and digest of the beginning: of the first `lines` lines, or of all that end with a line feed. `None` where
     /// there are fewer lines than asked for.
     pub fn progress(&self, lines: Option<u64>) -> Result<Option<(u64, [u8; 32])>, Error> {
-        let mut input = self.reader_at(0)?;
+        let mut input = self.bytes();
         let mut hasher = blake3::Hasher::new();
         let mut count = 0_u64;
         let mut pending: Vec<u8> = Vec::new();
@@ -173,22 +194,13 @@ impl Input {
     /// BLAKE3 of all bytes.
     pub fn digest(&self) -> Result<blake3::Hash, Error> {
         let mut hasher = blake3::Hasher::new();
-        std::io::copy(&mut self.reader_at(0)?, &mut hasher).map_err(|error| self.failed(&error))?;
+        std::io::copy(&mut self.bytes(), &mut hasher).map_err(|error| self.failed(&error))?;
         Ok(hasher.finalize())
     }
 
     /// An error of reading.
     pub fn failed(&self, error: &dyn std::fmt::Display) -> Error {
         Error::invalid(format!("cannot read {}: {error}", self.name))
-    }
-
-    fn reader_at(&self, index: u64) -> Result<BufReader<File>, Error> {
-        let begin = || {
-            let mut file = self.file.try_clone()?;
-            file.seek(SeekFrom::Start(index))?;
-            Ok(BufReader::with_capacity(BUFFER_BYTES, file))
-        };
-        begin().map_err(|error: std::io::Error| self.failed(&error))
     }
 }
 
@@ -221,10 +233,11 @@ mod tests {
         check(b"", Ok(""));
         check(b"{}", Ok("{}"));
         check(b"\xEF\xBB\xBF{}", Ok("{}"));
-        check(b"\xFF\xFE{\0}\0", Err("UTF-16"));
-        check(b"{\0}\0", Err("UTF-16"));
-        check(b"\0{\0}", Err("UTF-16"));
-        check(b"\x1F\x8B\x08", Err("gunzip"));
+        check(b"\xFF\xFE{\0}\0", Ok("{}"));
+        check(b"{\0}\0", Ok("{}"));
+        check(b"\0{\0}", Ok("{}"));
+        check(b"\xFF\xFE{\0\0\xD8", Err("line 1 is not valid UTF-16"));
+        check(b"\x1F\x8B\x08", Err("gzip file is damaged"));
         check(b"PK\x03\x04", Err("CSV"));
     }
 

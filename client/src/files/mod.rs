@@ -5,12 +5,13 @@ pub mod bundle;
 pub mod clauses;
 pub mod columns;
 pub mod compare;
-pub(crate) mod customer_rows;
+pub mod customer_rows;
 pub mod documents;
 pub mod finding;
 pub mod import;
 pub mod input;
 pub mod mapping;
+pub mod rows;
 pub mod schema;
 mod shared_terms;
 pub mod standard;
@@ -21,3 +22,6 @@ pub(crate) mod unrated;
 pub mod usage;
 pub mod written;
 pub mod zones;
+
+#[cfg(test)]
+mod usage_test;

@@ -1,31 +1,33 @@
-//! Usage files: JSON lines and CSV, read line by line; a bad line is told and the rest goes on, a cut-off end is an
-//! error. Numbers are taken by the digits that were written. Sending the records is `cli`'s matter.
+//! Reads a file of usage record by record. A bad line is reported and reading goes on, but a cut-off end is an error.
+//! Numbers are taken by the digits that were written.
 //!
-//! JSON lines: one object a line, with the fields of [`UsageRecord`]. CSV: a header that names the same fields;
-//! attributes are columns `attributes.NAME`. An empty value is an absent field.
+//! JSON Lines has one object on each line, with the fields of [`UsageRecord`]. A table has a header that names the same
+//! fields, and attributes are columns `attributes.NAME`. An empty value is an absent field.
 
-use std::cell::LazyCell;
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::record::UsageRecord;
-use serde::Deserialize;
 
-use super::columns::Columns;
-use super::input::Input;
+use super::columns::{Columns, columns_needed, field_names};
+use super::input::{BUFFER_BYTES, Input, OpenInput};
 use super::mapping::FieldMapping;
-use super::table::{RowError, TableReader, TableRow};
-use super::written::{RecordTexts, RecordView, Value};
+use super::rows::json::{MemberCheck, json_fault};
+use super::rows::mapper::{RowMapper, RowOutcome};
+use super::rows::options::ReadOptions;
+use super::table::headings::listed;
+use super::table::numbers::read_number;
+use super::table::reader::{ExpectedHeader, RowFault, TableReader, TableRow};
+use super::table::source::{Source, SourceReader};
+use super::written::{RecordTexts, RecordView};
 use crate::error::Error;
-use crate::intake::text_value::{MaybeText, is_unique};
+use crate::intake::text_value::MaybeText;
 
 /// A longer line is no usage record; it is refused without keeping it in memory.
 const LINE_BYTES_MAX: usize = 1 << 20;
+
+const NOT_AN_OBJECT: &str = "expected an object, like {\"account\":\"acme\",...}";
 
 /// How a usage file is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -33,16 +35,16 @@ pub enum Format {
     /// JSON Lines, with one object per line
     #[value(name = "jsonl")]
     JsonLines,
-    /// Comma-separated values with a header row
+    /// A table with a header row: CSV, an .xlsx workbook or Parquet
     Csv,
 }
 
 impl Format {
     /// By the ending of the name; where it does not tell, by the first letter: an object is JSON.
     pub fn of(input: &Input) -> Format {
-        let ending = Path::new(&input.name).extension().map(|ending| ending.to_string_lossy().to_ascii_lowercase());
-        match ending.as_deref() {
-            Some("csv") => Format::Csv,
+        let name = input.name.to_ascii_lowercase();
+        match Path::new(name.trim_end_matches(".gz")).extension().and_then(|ending| ending.to_str()) {
+            Some("csv" | "tsv" | "xlsx" | "parquet") => Format::Csv,
             Some("jsonl" | "ndjson" | "json") => Format::JsonLines,
             _ if matches!(input.first_letter(), None | Some(b'{' | b'[')) => Format::JsonLines,
             _ => Format::Csv,
@@ -63,84 +65,189 @@ pub struct Row<T = UsageRecord> {
 #[derive(Debug)]
 pub struct UsageReader {
     name: String,
-    source: Source,
-    mapping: FieldMapping,
+    rows: Rows,
+    mappers: Vec<RowMapper>,
+    row: TableRow,
+    /// The mapper that reads the current row next. Past the last one, the next row is read.
+    next_mapper: usize,
+    idle_rows: u64,
+    has_unterminated_record: bool,
     over: bool,
 }
 
 #[derive(Debug)]
-enum Source {
-    JsonLines { input: BufReader<File>, buffer: Vec<u8>, line: u64 },
-    Csv(Box<CsvSource>),
+enum Rows {
+    JsonLines { input: BufReader<SourceReader>, buffer: Vec<u8>, members: MemberCheck },
+    Table(Box<Table>),
 }
 
 #[derive(Debug)]
-struct CsvSource {
-    table: TableReader<BufReader<File>>,
-    columns: Columns,
+struct Table {
+    reader: TableReader,
+    /// For each mapper.
+    columns: Vec<Columns>,
+    /// The columns of all quantities and amounts.
+    numbers: Vec<usize>,
+    left_out: Vec<String>,
 }
 
 impl UsageReader {
     /// Opens a file; `-` is standard input.
     pub fn open(path: &Path) -> Result<UsageReader, Error> {
-        UsageReader::new(&Input::open(path)?, None, FieldMapping::default())
+        let options = ReadOptions::default();
+        UsageReader::with_options(&OpenInput::new(path)?.read_table(&options.table)?, None, &options)
     }
 
-    /// Reads an input from its beginning. A CSV header that lacks a needed column, or has an unknown one, is an error.
+    /// Reads an input from its beginning. A header that lacks a needed column, or has a misspelt one, is an error.
     pub fn new(input: &Input, format: Option<Format>, mapping: FieldMapping) -> Result<UsageReader, Error> {
-        let source = match format.unwrap_or_else(|| Format::of(input)) {
-            Format::JsonLines => Source::json(input)?,
-            Format::Csv => Source::csv(input, &mapping)?,
+        UsageReader::with_options(input, format, &mapping.into())
+    }
+
+    /// The same with all options.
+    pub fn with_options(input: &Input, format: Option<Format>, options: &ReadOptions) -> Result<UsageReader, Error> {
+        options.check().map_err(Error::invalid)?;
+        let mut mappers = RowMapper::all(options);
+        mappers.iter_mut().for_each(|mapper| mapper.skips_idle_rows = true);
+        let rows = match format.unwrap_or_else(|| Format::of(input)) {
+            Format::JsonLines if input.first_letter() == Some(b'[') => {
+                Err("the file is a JSON array, but one object per line is required; convert it: jq -c '.[]' FILE"
+                    .to_owned())
+            }
+            Format::JsonLines => {
+                let input = BufReader::with_capacity(BUFFER_BYTES, input.source().reader());
+                Ok(Rows::JsonLines { input, buffer: Vec::new(), members: MemberCheck::new(options) })
+            }
+            Format::Csv => Table::open(&input.source(), options, &mappers),
         };
-        Ok(UsageReader { name: input.name.clone(), source, mapping, over: false })
+        let rows = rows.map_err(|why| Error::invalid(format!("{}: {why}", input.name)))?;
+        Ok(UsageReader::of_rows(input.name.clone(), rows, mappers))
+    }
+
+    fn of_rows(name: String, rows: Rows, mappers: Vec<RowMapper>) -> UsageReader {
+        let (row, idle_rows, has_unterminated_record, over) = Default::default();
+        UsageReader { name, rows, next_mapper: mappers.len(), mappers, row, idle_rows, has_unterminated_record, over }
     }
 
     /// Columns that belong to no field of a record.
     pub fn left_out(&self) -> &[String] {
-        match &self.source {
-            Source::JsonLines { .. } => &[],
-            Source::Csv(own) => &own.columns.left_out,
+        match &self.rows {
+            Rows::JsonLines { .. } => &[],
+            Rows::Table(table) => &table.left_out,
         }
     }
 
-    /// The next line, as `take` makes it of the fields that were written.
+    /// Says what has been skipped so far.
+    pub fn notes(&self) -> Vec<String> {
+        let title = if let Rows::Table(table) = &self.rows { table.reader.title_note() } else { None };
+        let left_out = (!self.left_out().is_empty()).then(|| {
+            format!(
+                "ignoring columns that are not mapped to a field: {}",
+                listed(self.left_out().iter().map(String::as_str))
+            )
+        });
+        let idle = (self.idle_rows > 0).then(|| format!("empty quantities skipped: {}", self.idle_rows));
+        [title, left_out, idle].into_iter().flatten().collect()
+    }
+
+    /// Whether the last row of a table was read as a record although no line break follows it.
+    pub fn has_unterminated_record(&self) -> bool {
+        self.has_unterminated_record
+    }
+
+    /// After the last record: an error if the mapping names a JSON member that no record had.
+    pub fn check_mapping(&self) -> Result<(), Error> {
+        let Rows::JsonLines { members, .. } = &self.rows else { return Ok(()) };
+        members.finish().map_err(|why| Error::invalid(format!("{}: {why}", self.name)))
+    }
+
+    /// The next record, as `take` makes it of the fields that were written.
     pub fn read<T>(
         &mut self,
         take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
     ) -> Option<Result<Row<T>, Error>> {
-        if self.over {
-            return None;
+        let mut take = Some(take);
+        while !self.over {
+            match self.advance() {
+                Ok(true) => (),
+                Ok(false) => break,
+                Err(error) => return self.stop(format!("cannot read {}: {error}", self.name)),
+            }
+            let TableRow { line, is_unterminated, .. } = self.row;
+            let outcome = self.read_row(|written| {
+                let invalid = is_unterminated.then(|| written.clone().view_with_text(None).err()).flatten();
+                invalid
+                    .map_or_else(|| Ok(take.take().expect("only one record is taken")(written)), |own| Err(own.detail))
+            });
+            let why = match outcome {
+                RowOutcome::Record(Ok(record)) => {
+                    self.has_unterminated_record |= is_unterminated;
+                    return Some(Ok(Row { line, record }));
+                }
+                RowOutcome::Empty => {
+                    self.idle_rows += 1;
+                    continue;
+                }
+                RowOutcome::Invalid { .. } if self.row.fault == Some(RowFault::RepeatedHeader) => continue,
+                RowOutcome::Record(Err(why)) | RowOutcome::Invalid { why, .. } => why,
+            };
+
+            // An invalid last line without its line break may still be being written.
+            if self.row.is_unterminated {
+                return self.stop(format!(
+                    "{}: line {line} is truncated or invalid: {why}. Complete the line and try again",
+                    self.name
+                ));
+            }
+            return Some(Ok(Row { line, record: Err(why) }));
         }
-        let next = match &mut self.source {
-            Source::JsonLines { input, buffer, line } => next_json(input, buffer, line, &self.mapping, take),
-            Source::Csv(own) => own.next(|written| self.mapping.apply(written, take)),
-        };
-        self.over = !matches!(next, Next::Row(_));
-        match next {
-            Next::Row(row) => Some(Ok(row)),
-            Next::End => None,
-            Next::CutOff(line, why) => Some(Err(Error::invalid(format!(
-                "{}: line {line} is truncated: {why}; complete the line, end it with a newline and try again",
-                self.name
-            )))),
-            Next::Failed(error) => Some(Err(Error::invalid(format!("cannot read {}: {error}", self.name)))),
-        }
+        None
     }
 
-    /// All rows, with text values for the `unique` meters of a catalogue. A text without a meter is kept, so that the
-    /// record is rejected for the missing meter.
-    pub fn rows_under(mut self, document: &CatalogueDocument) -> impl Iterator<Item = Result<Row, Error>> {
-        let catalogue = LazyCell::new(|| Catalogue::compile(document).ok());
-        let takes_text = move |own: &RecordView<'_>| {
-            let names = [own.service, own.usage_type, own.operation, own.region];
-            catalogue.as_ref().is_some_and(|catalogue| is_unique(catalogue, names) != Some(false))
+    /// Whether reading has stopped at a last line that may be incomplete.
+    pub fn is_cut_off(&self) -> bool {
+        self.over && self.row.is_unterminated
+    }
+
+    fn stop<T>(&mut self, message: String) -> Option<Result<T, Error>> {
+        self.over = true;
+        Some(Err(Error::invalid(message)))
+    }
+
+    /// Moves to the next mapper, and after the last one to the next row. False at the end.
+    fn advance(&mut self) -> io::Result<bool> {
+        if self.next_mapper < self.mappers.len() {
+            return Ok(true);
+        }
+        let row = match &mut self.rows {
+            Rows::Table(table) => table.reader.next_row()?,
+            Rows::JsonLines { input, buffer, members } => {
+                next_line(input, buffer, self.row.line)?.inspect(|_| members.look_at(buffer))
+            }
         };
-        std::iter::from_fn(move || {
-            self.read(|written| {
-                let view = written.view_with_text(None).and_then(|row| row.resolve(&takes_text));
-                view.map(|view| view.to_record()).map_err(|refusal| refusal.detail)
-            })
-        })
+        let Some(row) = row else { return Ok(false) };
+        (self.row, self.next_mapper) = (row, 0);
+        Ok(true)
+    }
+
+    /// Reads the current row with the current mapper. A fault of the whole row is reported once.
+    fn read_row<T>(&mut self, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
+        let at = std::mem::replace(&mut self.next_mapper, self.mappers.len());
+        if let Some(fault) = &self.row.fault {
+            return RowOutcome::unreadable(fault.message());
+        }
+        let outcome = match &self.rows {
+            Rows::Table(table) => table.read(at, &self.mappers[at], take),
+            Rows::JsonLines { buffer, .. } => match self.mappers[at].read_json(buffer.trim_ascii(), take) {
+                Ok(outcome) => outcome,
+                Err(error) => {
+                    // A closed object is complete, with or without a line feed behind it.
+                    self.row.is_unterminated = error.is_eof() && !buffer.ends_with(b"\n");
+                    return RowOutcome::unreadable(json_words(&error));
+                }
+            },
+        };
+        self.next_mapper = at + 1;
+        outcome
     }
 }
 
@@ -152,61 +259,68 @@ impl Iterator for UsageReader {
     }
 }
 
-enum Next<T> {
-    Row(Row<T>),
-    End,
-    CutOff(u64, String),
-    Failed(std::io::Error),
-}
+impl Table {
+    fn open(text: &Source, options: &ReadOptions, mappers: &[RowMapper]) -> Result<Rows, String> {
+        let FieldMapping { columns, fixed, .. } = &mappers[0].mapping;
+        let names = field_names(columns);
+        let expected =
+            ExpectedHeader { is_known: &|heading| names.is_known(heading), enough: columns_needed(fixed).max(3) };
+        let reader = TableReader::new(text, options.table.separator, &expected)?;
 
-/// A record in JSON.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct JsonRecord<'a> {
-    #[serde(borrow, default)]
-    id: Value<'a>,
-    #[serde(borrow, default)]
-    account: Value<'a>,
-    #[serde(borrow, default)]
-    service: Value<'a>,
-    #[serde(borrow, default)]
-    usage_type: Value<'a>,
-    #[serde(borrow, default)]
-    operation: Value<'a>,
-    #[serde(borrow, default)]
-    region: Value<'a>,
-    #[serde(borrow, default)]
-    quantity: Value<'a>,
-    #[serde(borrow, default)]
-    start: Value<'a>,
-    #[serde(borrow, default)]
-    end: Value<'a>,
-    #[serde(borrow, default)]
-    amount: Value<'a>,
-    #[serde(borrow, default)]
-    corrects: Value<'a>,
-    #[serde(borrow, default)]
-    attributes: Option<BTreeMap<String, Value<'a>>>,
-}
-
-impl JsonRecord<'_> {
-    fn written(&self) -> RecordTexts<'_> {
-        let attributes = self.attributes.iter().flatten().filter(|(_, value)| !value.0.is_empty());
-        RecordTexts {
-            id: &self.id.0,
-            account: &self.account.0,
-            service: &self.service.0,
-            usage_type: &self.usage_type.0,
-            operation: &self.operation.0,
-            region: &self.region.0,
-            quantity: &self.quantity.0,
-            start: &self.start.0,
-            end: &self.end.0,
-            amount: &self.amount.0,
-            corrects: &self.corrects.0,
-            attributes: attributes.map(|(name, value)| (name.as_str(), &*value.0)).collect(),
-        }
+        let columns_of = |own: &RowMapper| Columns::of(reader.header(), &own.mapping.columns, &own.mapping.fixed);
+        let columns: Result<Vec<Columns>, String> = mappers.iter().map(columns_of).collect();
+        let columns = columns.map_err(|why| format!("line {}: {why}", reader.header_line()))?;
+        let numbers =
+            columns.iter().flat_map(|own| [own.position("quantity"), own.position("amount")]).flatten().collect();
+        let mut left_out = columns[0].left_out.clone();
+        left_out.retain(|name| columns.iter().all(|own| own.left_out.contains(name)));
+        Ok(Rows::Table(Box::new(Table { reader, columns, numbers, left_out })))
     }
+
+    fn read<T>(&self, at: usize, mapper: &RowMapper, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
+        let (columns, cells) = (&self.columns[at], self.reader.cells());
+        if let Err(why) = columns.check(cells) {
+            return RowOutcome::unreadable(why);
+        }
+        let is_typed = |field: &str| columns.position(field).is_some_and(|at| self.reader.is_typed_number(at));
+        mapper.complete(
+            columns.written(cells),
+            &|field, text| match text.bytes().all(|byte| byte.is_ascii_digit()) || is_typed(field) {
+                true => Ok(text.into()),
+                false => read_number(text, mapper.mark, || self.reader.suggests_decimal_comma(&self.numbers)),
+            },
+            take,
+        )
+    }
+}
+
+/// Reads the next line that is not blank into `buffer`. `line` is the number of the line before.
+fn next_line(input: &mut impl BufRead, buffer: &mut Vec<u8>, mut line: u64) -> io::Result<Option<TableRow>> {
+    loop {
+        // The read is bounded, so that a file without line feeds cannot exhaust memory.
+        buffer.clear();
+        if input.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', buffer)? == 0 {
+            return Ok(None);
+        }
+        line += 1;
+        let fault = match buffer.trim_ascii().first() {
+            _ if buffer.len() > LINE_BYTES_MAX && !buffer.ends_with(b"\n") => {
+                input.skip_until(b'\n')?;
+                Some(format!(
+                    "the line is longer than {LINE_BYTES_MAX} bytes; a usage record is typically a few hundred bytes"
+                ))
+            }
+            None => continue,
+            Some(b'{') => None,
+            Some(_) => Some(format!("column 1: {NOT_AN_OBJECT}")),
+        };
+        return Ok(Some(TableRow { line, fault: fault.map(RowFault::Other), is_unterminated: false }));
+    }
+}
+
+/// `column 17: unknown field ...`
+fn json_words(error: &serde_json::Error) -> String {
+    format!("column {}: {}", error.column(), json_fault(error))
 }
 
 /// A record that passed all checks which need no catalogue; or its id, if it has one, and its verdict.
@@ -218,301 +332,56 @@ pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>,
 /// Reads one JSON object as a record.
 pub fn json_record(text: &str) -> RecordOrRefusal {
     let mut record = None;
-    json_row(text, &mut |id, row| record = Some(checked(id, row)));
+    json_row(text, &RowMapper::all(&ReadOptions::default()), &mut |id, row| record = Some(checked(id, row)));
     record.expect("every text makes one row")
 }
 
-/// Reads one JSON object as a row.
-pub fn json_row(text: &str, take: RowSink<'_>) {
+/// Reads one JSON object as a row for each mapper.
+pub fn json_row(text: &str, mappers: &[RowMapper], take: RowSink<'_>) {
     if !text.starts_with('{') {
-        return take("", Err(unreadable("expected an object, like {\"account\":\"acme\",...}".to_owned())));
+        return reject(RowOutcome::unreadable(NOT_AN_OBJECT), take);
     }
-    match serde_json::from_str::<JsonRecord<'_>>(text) {
-        Ok(record) => take(&record.id.0, record.written().view_with_text(None)),
-        Err(error) => take("", Err(unreadable(json_words(&error)))),
+    for mapper in mappers {
+        match mapper.read_json(text.as_bytes(), |written| take(written.id, written.view_with_text(None))) {
+            Ok(outcome) => reject(outcome, take),
+            Err(error) => return reject(RowOutcome::unreadable(json_words(&error)), take),
+        }
     }
 }
 
 /// Reads up to `most` rows of a CSV text that is in memory; an error where its header or its quotes are wrong.
 pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, String> {
-    let mut records = Vec::new();
-    csv_rows(text, most, &mut |id, row| records.push(checked(id, row)))?;
+    let (text, mut records) = (Source::of_bytes(text.to_owned().into()), Vec::new());
+    table_rows(&text, &ReadOptions::default(), most, &mut |id, row| records.push(checked(id, row)))?;
     Ok(records)
 }
 
-/// The same as [`csv_records`], without copying the rows.
-pub fn csv_rows(text: &str, most: usize, take: RowSink<'_>) -> Result<(), String> {
-    let mut table = TableReader::of_text(text)?;
-    let columns = Columns::of(table.header(), &[], &[])?;
-    for _ in 0..most {
-        let Some(TableRow { line, cells, .. }) = table.next_row().map_err(|error| error.to_string())? else { break };
+/// Gives up to `most` rows of a table to `take`, including the invalid ones. Returns the columns that were ignored.
+pub fn table_rows(text: &Source, options: &ReadOptions, most: usize, take: RowSink<'_>) -> Result<Vec<String>, String> {
+    let mappers = RowMapper::all(options);
+    let (mut reader, mut count) =
+        (UsageReader::of_rows(String::new(), Table::open(text, options, &mappers)?, mappers), 0);
+    while count < most && reader.advance().map_err(|error| error.to_string())? {
         // The rows that a quote has swallowed could get no verdict of their own.
-        if let Err(RowError { open_quote: Some(why), .. }) = &cells {
-            return Err(format!("line {line}: {why}"));
+        if let Some(RowFault::OpenQuote(why)) = &reader.row.fault {
+            return Err(format!("line {}: {why}", reader.row.line));
         }
-        match cells.map_err(|error| error.message).and_then(|row| columns.check(row).map(|()| columns.written(row))) {
-            Ok(written) => take(written.id, written.view_with_text(None)),
-            Err(why) => take("", Err(unreadable(why))),
-        }
+        let outcome = reader.read_row(|written| take(written.id, written.view_with_text(None)));
+        count += usize::from(!matches!(outcome, RowOutcome::Empty));
+        reject(outcome, take);
     }
-    Ok(())
+    Ok(reader.left_out().to_vec())
+}
+
+/// Gives an invalid row its verdict.
+fn reject(outcome: RowOutcome<()>, take: RowSink<'_>) {
+    if let RowOutcome::Invalid { id, why } = outcome {
+        take(&id, Err(Refusal::new(Reason::InvalidValue, why)));
+    }
 }
 
 /// A row as a checked record that owns its texts.
 fn checked(id: &str, row: Result<MaybeText<RecordView<'_>>, Refusal>) -> RecordOrRefusal {
     let row = row.and_then(|row| row.resolve(|_| false));
     row.and_then(|view| view.check().map(|()| view.to_record())).map_err(|refusal| (id.to_owned(), refusal))
-}
-
-fn unreadable(why: String) -> Refusal {
-    Refusal::new(Reason::InvalidValue, why)
-}
-
-impl Source {
-    fn json(input: &Input) -> Result<Source, Error> {
-        if input.first_letter() == Some(b'[') {
-            return Err(Error::invalid(format!(
-                "{}: the file is a JSON array, but one object per line is required; convert it: jq -c '.[]' FILE",
-                input.name
-            )));
-        }
-        Ok(Source::JsonLines { input: input.text()?, buffer: Vec::new(), line: 0 })
-    }
-
-    fn csv(input: &Input, mapping: &FieldMapping) -> Result<Source, Error> {
-        let failed = |why: String| Error::invalid(format!("{}: line 1: {why}", input.name));
-        let unterminated_at = (!input.ends_with_line_feed()?).then_some(input.length()?);
-        let mut first = Vec::new();
-        input
-            .text()?
-            .take(LINE_BYTES_MAX as u64)
-            .read_until(b'\n', &mut first)
-            .map_err(|error| input.failed(&error))?;
-        let table = TableReader::new(input.text()?, &first, unterminated_at).map_err(failed)?;
-        let columns = Columns::of(table.header(), &mapping.columns, &mapping.fixed).map_err(failed)?;
-        Ok(Source::Csv(Box::new(CsvSource { table, columns })))
-    }
-}
-
-fn next_json<T>(
-    input: &mut BufReader<File>,
-    buffer: &mut Vec<u8>,
-    line: &mut u64,
-    mapping: &FieldMapping,
-    take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
-) -> Next<T> {
-    loop {
-        // The read is bounded, so that a file without line feeds cannot exhaust memory.
-        buffer.clear();
-        let limit = LINE_BYTES_MAX as u64 + 1;
-        if let Err(error) = input.by_ref().take(limit).read_until(b'\n', buffer) {
-            return Next::Failed(error);
-        }
-        if buffer.is_empty() {
-            return Next::End;
-        }
-        *line += 1;
-        let line = *line;
-
-        // An overlong line is reported and skipped; reading continues with the next one.
-        let is_complete = buffer.last() == Some(&b'\n');
-        if !is_complete && buffer.len() > LINE_BYTES_MAX {
-            if let Err(error) = input.skip_until(b'\n') {
-                return Next::Failed(error);
-            }
-            let why = format!(
-                "the line is longer than {LINE_BYTES_MAX} bytes; a usage record is typically a few hundred bytes"
-            );
-            return Next::Row(Row { line, record: Err(why) });
-        }
-
-        // Every line that is not blank must hold one JSON object.
-        let text = buffer.trim_ascii();
-        if text.is_empty() {
-            continue;
-        }
-        if text[0] != b'{' {
-            let why = "column 1: expected an object, like {\"account\":\"acme\",...}".to_owned();
-            return Next::Row(Row { line, record: Err(why) });
-        }
-        let read = match mapping.columns.is_empty() {
-            true => serde_json::from_slice::<JsonRecord<'_>>(text).map(|own| mapping.apply(own.written(), take)),
-            false => mapping.apply_to_json(text, take),
-        };
-        return match read {
-            Ok(record) => Next::Row(Row { line, record }),
-            // A closed object is complete, with or without a line feed behind it.
-            Err(error) if error.is_eof() && !is_complete => Next::CutOff(line, json_words(&error)),
-            Err(error) => Next::Row(Row { line, record: Err(json_words(&error)) }),
-        };
-    }
-}
-
-/// `column 17: unknown field ...`: the line is the file's, the column serde's.
-fn json_words(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let what = text.rfind(" at line ").map_or(text.as_str(), |at| &text[..at]).replace('`', "'");
-    format!("column {}: {what}", error.column())
-}
-
-impl CsvSource {
-    fn next<T>(&mut self, take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>) -> Next<T> {
-        let TableRow { line, cells, is_unterminated } = match self.table.next_row() {
-            Ok(Some(row)) => row,
-            Ok(None) => return Next::End,
-            Err(error) => return Next::Failed(error),
-        };
-        // Without a line feed nobody can tell 12 from the beginning of 1234.
-        if is_unterminated {
-            return Next::CutOff(line, "the last line has no trailing newline".to_owned());
-        }
-        let cells = cells.map_err(|error| error.message);
-        let record = cells.and_then(|row| self.columns.check(row).and_then(|()| take(self.columns.written(row))));
-        Next::Row(Row { line, record })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Lines with `ok` or the reason, and the last error.
-    fn rows(name: &str, text: &str) -> (Vec<(u64, String)>, Option<String>) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(name);
-        std::fs::write(&path, text).unwrap();
-        let (mut rows, mut last) = (Vec::new(), None);
-        for row in UsageReader::open(&path).unwrap() {
-            match row {
-                Ok(row) => {
-                    rows.push((row.line, row.record.map_or_else(|why| why, |record| record.quantity.to_string())))
-                }
-                Err(error) => last = Some(error.to_string()),
-            }
-        }
-        (rows, last)
-    }
-
-    const GOOD: &str =
-        r#"{"account":"a","service":"s","usage_type":"u","quantity":"1.50","start":"2024-09-18T22:00:00Z"}"#;
-
-    #[test]
-    fn an_open_quote_in_a_column_without_a_field_hides_no_row() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let text = "id;Kunde;start;quantity;Notiz\na;u;04.09.2026;1,5;x\nb;u;04.09.2026;1.000;x\nc;u;05.09.2026;2;\"5\nd;u;06.09.2026;3;y\n";
-        std::fs::write(&file, text).unwrap();
-        let [columns, fixed] = [&["account=Kunde"][..], &["service=s", "usage_type=u"]]
-            .map(|all| all.iter().map(|own| own.parse().unwrap()).collect());
-        let reader = UsageReader::new(
-            &Input::open(file.path()).unwrap(),
-            None,
-            FieldMapping { columns, fixed, decimal_comma: true },
-        );
-        let read: Vec<String> = reader
-            .unwrap()
-            .map(|row| row.unwrap().record.map_or_else(|why| why, |own| own.quantity.to_string()))
-            .collect();
-        assert!(
-            matches!(&read[..], [a, b, c]
-                if a == "1.5" && b.contains("contains a '.'") && c.contains("is not closed")),
-            "{read:?}"
-        );
-    }
-
-    #[test]
-    fn an_open_quote_is_named() {
-        let row = "a,s,u,1,2024-09-18T22:00:00Z\n";
-        let text = format!("account,service,usage_type,quantity,start\n{row}\"{row}{row}{row}");
-        let why = "a quote is not closed on its line, so the value includes the next 2 lines; add the closing quote";
-        assert_eq!(csv_records(&text, 10).err(), Some(format!("line 3: {why}")));
-        assert!(rows("u.csv", &text).0[1].1.ends_with(why));
-    }
-
-    #[test]
-    fn json_lines_are_read_and_bad_ones_told() {
-        let (rows, last) = rows("u.jsonl", &format!("{GOOD}\r\n\n  \nnonsense\n[1]\n{GOOD}"));
-        assert_eq!(last, None, "a closed object needs no line feed");
-        assert_eq!(rows[0], (1, "1.5".to_owned()));
-        assert_eq!(rows[1].0, 4, "empty lines are skipped and counted");
-        assert!(rows[1].1.starts_with("column 1: expected an object"), "{}", rows[1].1);
-        assert!(rows[2].1.starts_with("column 1: expected an object"), "{}", rows[2].1);
-        assert_eq!(rows[3], (6, "1.5".to_owned()));
-    }
-
-    #[test]
-    fn numbers_are_taken_by_the_digits_that_were_written() {
-        fn check(quantity: &str, expected: Result<&str, &str>) {
-            // Whatever stands beside it.
-            for beside in ["", r#""id":7,"#, r#""corrects":null,"amount":1e3,"#] {
-                let line = GOOD.replace("\"1.50\"", quantity).replacen('{', &format!("{{{beside}"), 1);
-                let (rows, last) = rows("u.jsonl", &format!("{line}\n"));
-                assert_eq!(last, None);
-                match expected {
-                    Ok(expected) => assert_eq!(rows[0].1, expected, "{line}"),
-                    Err(part) => assert!(rows[0].1.contains(part), "{line}: {}", rows[0].1),
-                }
-            }
-        }
-        for (written, expected) in [
-            ("0.1", "0.1"),
-            ("150", "150"),
-            ("-2.50", "-2.5"),
-            ("3.5e-7", "0.00000035"),
-            ("1E3", "1000"),
-            ("9007199254740993", "9007199254740993"),
-            ("123456789012345.123456789012", "123456789012345.123456789012"),
-        ] {
-            check(written, Ok(expected));
-            check(&format!("\"{written}\""), Ok(expected));
-        }
-        // The meter decides what becomes of further decimals.
-        check("0.30000000000000004", Ok("0.3"));
-        check("1e99", Err("too large"));
-        check("true", Err("not true"));
-        check("01", Err("invalid number"));
-        check("null", Err("quantity is missing"));
-    }
-
-    #[test]
-    fn a_cut_off_end_is_an_error_that_names_the_line() {
-        let cut = &GOOD[..60];
-        let (seen, last) = rows("u.jsonl", &format!("{GOOD}\n{cut}"));
-        assert_eq!(seen.len(), 1);
-        assert!(last.unwrap().contains("line 2 is truncated"));
-        let header = "account,service,usage_type,quantity,start\n";
-        let (seen, last) = rows("u.csv", &format!("{header}a,s,u,1,2024-09-18\na,s,u,2,2024-09-18"));
-        assert_eq!(seen, [(2, "1".to_owned())]);
-        assert!(last.unwrap().contains("line 3 is truncated"));
-    }
-
-    #[test]
-    fn csv_is_read_by_its_header() {
-        let text = "\u{feff}\"id\",account,service,usage_type,start,quantity,attributes.model,end\r\n\
-                    1,a,s,u,2024-09-18T22:00:00Z,0.10,x,\r\n\
-                    2,a,s,u,yesterday,1,,\n\
-                    3,a,s,u,2024-09-18,1\n\
-                    \"4\",a,s,\"u\nv\",2024-09-18,1,,\n\
-                    ,,,,,,,\n\
-                    \n\
-                    5,a,s,u,2024-09-18,1.2E+15,,\n\
-                    6, a ,s,u,2024-09-18, 7 ,,\n";
-        let (rows, last) = rows("u.csv", text);
-        assert_eq!(last, None);
-        let lines: Vec<u64> = rows.iter().map(|row| row.0).collect();
-        assert_eq!(lines, [2, 3, 4, 5, 9, 10], "numbers are lines of the file");
-        assert_eq!(rows[0].1, "0.1");
-        assert!(rows[1].1.starts_with("start: 'yesterday' is not a time"), "{}", rows[1].1);
-        assert_eq!(rows[2].1, "the row has 6 cells, but the header has 8");
-        assert!(rows[4].1.starts_with("'1.2E+15' was shortened by a spreadsheet"), "{}", rows[4].1);
-        assert_eq!(rows[5].1, "7");
-    }
-
-    #[test]
-    fn the_form_follows_from_the_name_or_the_first_letter() {
-        let csv = "account,service,usage_type,quantity,start\na,s,u,1.5,2024-09-18\n";
-        for (name, text) in [("u", GOOD), ("u.log", GOOD), ("u.json", GOOD), ("u", csv), ("u.CSV", csv), ("u.txt", csv)]
-        {
-            assert_eq!(rows(name, text).0[0].1, "1.5", "{name}");
-        }
-    }
 }

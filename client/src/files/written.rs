@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -11,6 +12,9 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use crate::intake::text_value::{MaybeText, hash_of};
+
+/// The length of `2026-09-04`. Every valid instant is longer.
+const DATE_BYTES: usize = 10;
 
 /// The fields of a record as they were written; empty where they are absent.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +71,27 @@ pub struct RecordView<'r> {
     pub attributes: Vec<(&'r str, &'r str)>,
     pub values: RecordValues,
     pub corrects: Option<&'r str>,
+    pub days: BareDays,
+}
+
+/// Which times of a record were dates without a time. They are midnight UTC until the customer's calendar is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BareDays {
+    pub start: bool,
+    pub end: bool,
+}
+
+impl BareDays {
+    pub fn any(self) -> bool {
+        self.start || self.end
+    }
+
+    /// Moves the days to midnight in a customer's calendar.
+    pub fn place(self, calendar: &Calendar, values: &mut RecordValues) -> Result<(), Refusal> {
+        let moved = |at: Timestamp, is_day: bool| if is_day { calendar.instant(at) } else { at };
+        (values.start, values.end) = (moved(values.start, self.start), values.end.map(|end| moved(end, self.end)));
+        if self.any() { check_times(values.start, values.end) } else { Ok(()) }
+    }
 }
 
 impl<'r> RecordView<'r> {
@@ -81,6 +106,7 @@ impl<'r> RecordView<'r> {
             attributes: record.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
             values: record.values(),
             corrects: record.corrects.as_deref(),
+            days: BareDays::default(),
         }
     }
 
@@ -187,7 +213,8 @@ impl<'r> RecordTexts<'r> {
         }
         let (values, corrects) =
             (RecordValues { quantity: Quantity(quantity), start, end, amount, excess }, some(self.corrects));
-        Ok(RecordView { id, account, service, usage_type, operation, region, attributes, values, corrects })
+        let days = BareDays { start: self.start.len() == DATE_BYTES, end: self.end.len() == DATE_BYTES };
+        Ok(RecordView { id, account, service, usage_type, operation, region, attributes, values, corrects, days })
     }
 }
 

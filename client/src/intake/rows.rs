@@ -8,6 +8,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::calendars::Calendars;
 use super::records::{RecordBody, RecordHead, Records};
 use super::text_value::{MaybeText, is_unique};
 use crate::batch::buffer::{BufferedRecord, RecordBuffer};
@@ -72,6 +73,22 @@ impl RowList {
 
     pub fn count(&self) -> usize {
         self.rows.len()
+    }
+
+    /// The valid rows.
+    pub fn valid(&self) -> impl Iterator<Item = &BufferedRecord> {
+        self.rows.iter().flat_map(|(row, _)| row)
+    }
+
+    /// Moves dates to midnight in their customers' time zones.
+    pub fn place_days(&mut self, calendars: &Calendars) {
+        for (row, _) in &mut self.rows {
+            if let Ok(record) = row
+                && let Err(refusal) = calendars.place(&record.account, record.days, &mut record.values)
+            {
+                *row = Err(refusal);
+            }
+        }
     }
 
     /// The rows as those of a producer, and the buffer that holds their texts.

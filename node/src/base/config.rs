@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use config::Source as _;
+use reckoner_client::files::input::Input;
 use reckoner_client::trust::secret::Secret;
 use serde::{Deserialize, Serialize};
 
@@ -178,8 +179,12 @@ pub struct Setting {
     pub origin: &'static str,
 }
 
-fn file_source(file: &Path) -> config::File<config::FileSourceFile, config::FileFormat> {
-    config::File::from(file).format(config::FileFormat::Toml)
+/// The library would replace bytes that are not UTF-8, so the file is decoded here.
+fn file_source(file: &Path) -> Result<config::File<config::FileSourceString, config::FileFormat>, BadSetting> {
+    // A name without its extension has always been accepted.
+    let with_extension = Some(file.with_added_extension("toml")).filter(|own| !file.exists() && own.is_file());
+    let text = Input::open(with_extension.as_deref().unwrap_or(file)).and_then(|input| input.to_text());
+    Ok(config::File::from_str(&text.map_err(|error| bad("--config", error.to_string()))?, config::FileFormat::Toml))
 }
 
 fn environment() -> config::Environment {
@@ -205,7 +210,7 @@ impl Config {
     pub fn load(file: Option<&Path>, flags: Flags) -> Result<Config, BadSetting> {
         let mut sources = config::Config::builder();
         if let Some(file) = file {
-            sources = sources.add_source(file_source(file));
+            sources = sources.add_source(file_source(file)?);
         }
         let read = sources.add_source(environment()).build().and_then(|read| read.collect());
         let mut settings = read.map_err(unreadable)?;
@@ -228,7 +233,8 @@ impl Config {
     /// Every setting with where its value comes from, by name.
     pub fn origins(file: Option<&Path>, flags: &Flags) -> Result<Vec<Setting>, BadSetting> {
         let config = Config::load(file, flags.clone())?;
-        let in_file = file.map(|file| file_source(file).collect()).transpose().map_err(unreadable)?.unwrap_or_default();
+        let in_file =
+            file.map(|file| file_source(file)?.collect().map_err(unreadable)).transpose()?.unwrap_or_default();
         let in_environment = environment().collect().map_err(unreadable)?;
         let by_flag = [
             ("data_dir", flags.data_dir.is_some()),

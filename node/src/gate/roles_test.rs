@@ -31,7 +31,7 @@ use Confinement::{ByCustomer, Closed, Open};
 const TABLE: [(&str, Confinement, &str); 43] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
-    ("PRBOA", Open, "Usage.Resolve"),
+    ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
     ("PRBOA", Closed, "Usage.ListRefusals"),
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),

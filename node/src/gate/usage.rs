@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_client::batch::buffer::RecordBuffer;
+use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::intake::records::Records;
+use reckoner_client::intake::totals::TotalList;
 use reckoner_client::proto::Position;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -49,6 +51,32 @@ pub async fn push(
     }
     rows::check_texts(context, &mut rows).await?;
     rows::push(context, producer, epoch, &rows).await
+}
+
+/// Counts admitted rows as restated totals, as far as the caller may send them. `bytes` is their size.
+pub async fn restate(
+    context: &Arc<Context>,
+    caller: &Caller,
+    (producer, as_of): (&str, Option<Timestamp>),
+    mut rows: Vec<Row>,
+    bytes: usize,
+) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+    caller.check_producer(producer)?;
+    let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
+    // A total without one of its rows would be too low.
+    let fault = |row: &Row| row.record.as_ref().err().or(row.unless_unique.as_ref()).cloned();
+    if let Some((at, refusal)) = rows.iter().enumerate().find_map(|(at, row)| Some((at, fault(row)?))) {
+        return Err(ApiError::invalid(format!("row {at}: {}; no total was restated", refusal.detail)));
+    }
+    if caller.is_confined() {
+        refuse_foreign(context, caller, &mut rows).await?;
+    }
+
+    let mut list = TotalList::default();
+    let places: Vec<_> = rows.into_iter().map(|row| row.record.and_then(|record| list.add(record))).collect();
+    let sent = list.send(&context.client, rows::producer_in(producer)?, as_of, BatchSettings::default()).await;
+    let (verdicts, positions) = sent.map_err(ApiError::of_client)?;
+    Ok((places.into_iter().map(|at| at.map_or_else(Verdict::Refused, |at| verdicts[at].clone())).collect(), positions))
 }
 
 /// Counts admitted records with ids as far as the caller may send them, and answers a verdict for each. `buffer` holds

@@ -19,6 +19,8 @@ use crate::base::error::ApiError;
 pub const JSON: &str = "application/json";
 pub const JSON_LINES: &str = "application/x-ndjson";
 pub const CSV: &str = "text/csv";
+pub const TSV: &str = "text/tab-separated-values";
+pub const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 
 /// A smaller answer is not worth compressing.
 const COMPRESS_FROM: usize = 1_024;
@@ -44,6 +46,24 @@ pub fn media_type(parts: &Parts, types: &[&'static str]) -> Result<&'static str,
 
 /// The body as text, of at most so many bytes once it is unpacked.
 pub async fn read(parts: &Parts, body: Body, bytes_max: usize) -> Result<String, Problem> {
+    let mut text = String::from_utf8(read_bytes(parts, body, bytes_max).await?)
+        .map_err(|error| ApiError::invalid(format!("the request body is not valid UTF-8: {error}")))?;
+    if text.starts_with('\u{feff}') {
+        text.remove(0);
+    }
+    Ok(text)
+}
+
+/// The `charset` parameter of the content type.
+pub fn charset(parts: &Parts) -> Option<&str> {
+    let mut parameters = header_of(&parts.headers, "content-type").split(';').filter_map(|own| own.split_once('='));
+    parameters
+        .find(|(name, _)| name.trim().eq_ignore_ascii_case("charset"))
+        .map(|(_, value)| value.trim_matches(['"', ' ']))
+}
+
+/// The body, of at most so many bytes once it is unpacked.
+pub async fn read_bytes(parts: &Parts, body: Body, bytes_max: usize) -> Result<Vec<u8>, Problem> {
     let too_large = || {
         Refusal::new(
             Reason::BatchTooLarge,
@@ -68,12 +88,7 @@ pub async fn read(parts: &Parts, body: Body, bytes_max: usize) -> Result<String,
     if bytes.len() > bytes_max {
         return Err(too_large().into());
     }
-    let mut text = String::from_utf8(bytes)
-        .map_err(|error| ApiError::invalid(format!("the request body is not valid UTF-8: {error}")))?;
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
-    Ok(text)
+    Ok(bytes)
 }
 
 /// An answer with its positions, compressed where the caller takes that.

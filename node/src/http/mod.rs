@@ -10,6 +10,7 @@ mod events;
 mod forward;
 pub mod problem;
 pub mod router;
+mod row_options;
 mod transcode;
 mod usage;
 #[cfg(test)]

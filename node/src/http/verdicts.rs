@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use super::body::{self, JSON};
 use super::problem::Problem;
+use super::row_options::{self, RowOptions};
 use crate::contract::json_in::Faults;
 use crate::routing::usage::intake::IntakeResult;
 
@@ -26,6 +27,9 @@ pub struct Options {
     is_always_ok: bool,
     pub is_strict: bool,
     pub producer: Option<String>,
+    pub(super) rows: RowOptions,
+    /// What the reader has skipped or assumed, for the response.
+    pub(super) notes: Vec<String>,
 }
 
 /// What is told of a record beside its verdict.
@@ -42,6 +46,8 @@ struct Answer<'a> {
     events: Vec<Entry<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unpriced: Vec<UnpricedKind>,
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    notes: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -61,13 +67,19 @@ impl Options {
     /// `own` is the parameter that only this path has.
     pub fn of(parts: &Parts, own: &str) -> Result<Options, Problem> {
         let (mut options, mut faults) = (Options::default(), Faults::default());
+        let of_rows = if own == "producer" { &row_options::NAMES[..] } else { &[] };
         for (name, value) in body::parameters(parts) {
             match (name.as_str(), value.as_str()) {
                 ("verdicts", "all" | "problems") => options.only_problems = value == "problems",
                 ("verdicts", _) => faults.add(&name, "expected all or problems"),
                 ("status", "200") => options.is_always_ok = true,
                 ("status", _) => faults.add(&name, "expected 200"),
-                _ if name != own => faults.add_unknown(&name, ["verdicts", "status", own].into_iter()),
+                _ if of_rows.contains(&&*name) => {
+                    options.rows.set(&name, &value).unwrap_or_else(|why| faults.add(&name, why))
+                }
+                _ if name != own => {
+                    faults.add_unknown(&name, ["verdicts", "status", own].iter().chain(of_rows).copied())
+                }
                 ("strict", "true" | "false") => options.is_strict = value == "true",
                 ("strict", _) => faults.add(&name, "expected true or false"),
                 _ => options.producer = Some(value),
@@ -90,7 +102,7 @@ impl Options {
         IntakeResult { verdicts, positions, unpriced }: IntakeResult,
     ) -> Response {
         let unpriced = unpriced.into_iter().map(UnpricedKind::from).collect();
-        let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new(), unpriced };
+        let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new(), unpriced, notes: &self.notes };
         for equal in verdicts.chunk_by(|one, next| one == next) {
             *answer.counts.entry(equal[0].word()).or_default() += equal.len() as u32;
         }

@@ -1,6 +1,7 @@
 //! The open shards of a node, and the way to any shard of the cluster, wherever it is led.
 
 pub mod books;
+pub mod calendars;
 pub mod context;
 mod customer_locks;
 pub mod directory;

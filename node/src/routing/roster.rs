@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use reckoner_client::proto::{Cycle, Hierarchy, Version};
+use reckoner_client::intake::calendars::{calendar_in, calendar_out};
+use reckoner_client::proto::{CustomerCalendar, Cycle, Hierarchy, Version};
 use reckoner_raft::machine::Position;
 use reckoner_shard::account::tree::Hierarchy as Tree;
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
@@ -86,6 +88,8 @@ pub struct Row {
     pub hierarchy: Option<Box<Hierarchy>>,
     /// The newest version of its catalogue in its shard.
     pub catalogue: Option<Box<Version>>,
+    /// The default without details.
+    pub calendar: Calendar,
 }
 
 /// The hierarchies of one shard.
@@ -274,7 +278,9 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
     };
     let of_run = own.exception().zip(asked.cycle).filter(|_| asked.counts_plain);
     let can_compact = of_run.is_some_and(|(row, cycle)| view.can_compact(row, cycle));
-    Ok(Row { standing, is_busy: !asked.counts_plain && own.is_busy(), can_compact, hierarchy, catalogue, root })
+    let calendar = if asked.details { own.calendar().clone() } else { Calendar::default() };
+    let is_busy = !asked.counts_plain && own.is_busy();
+    Ok(Row { standing, is_busy, can_compact, hierarchy, catalogue, calendar, root })
 }
 
 /// The newest version of its catalogue that is a root's.
@@ -399,6 +405,10 @@ pub fn part_out(part: Part) -> RootsPart {
         can_compact: row.can_compact,
         hierarchy: row.hierarchy.map_or_else(bytes::Bytes::new, |own| own.encode_to_vec().into()),
         catalogue: row.catalogue.map_or_else(bytes::Bytes::new, |own| own.encode_to_vec().into()),
+        calendar: match row.calendar.is_default() {
+            true => bytes::Bytes::new(),
+            false => calendar_out(&row.calendar, Vec::new()).encode_to_vec().into(),
+        },
     };
     RootsPart {
         index: part.position.index,
@@ -422,7 +432,10 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
         let some = |bytes: bytes::Bytes| Some(bytes).filter(|bytes| !bytes.is_empty());
         let hierarchy = some(row.hierarchy).map(Box::<Hierarchy>::decode).transpose();
         let catalogue = some(row.catalogue).map(Box::<Version>::decode).transpose();
+        let calendar = some(row.calendar).map(CustomerCalendar::decode).transpose().map_err(|error| error.to_string());
+        let calendar = calendar.and_then(|wire| wire.as_ref().map(calendar_in).transpose());
         Ok::<_, ApiError>(Row {
+            calendar: calendar.map_err(unreadable)?.unwrap_or_default(),
             root: AccountId::new(&row.root).map_err(|error| unreadable(error.to_string()))?,
             standing: match row.standing {
                 0 => CycleStage::None,

@@ -14,7 +14,7 @@ use crate::batch::records::Run;
 impl Driver {
     /// Packs runs from the front into one batch; gives back what did not fit.
     pub(super) fn pack(&mut self, mut runs: VecDeque<Run>) -> (Bytes, Vec<RunInFlight>, VecDeque<Run>) {
-        let mut writer = Writer::new();
+        let mut writer = self.shared.totals_as_of.map_or_else(Writer::new, Writer::of_totals);
         let mut sent = Vec::new();
         self.numbers.begin_batch();
         while let Some(mut run) = runs.pop_front() {

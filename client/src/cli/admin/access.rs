@@ -1,6 +1,6 @@
 //! `token ...`, `audit ...`, and what hands credentials to other programs: `secret`, `authority`, `env`.
 
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 
-use crate::cli::output::{Out, count};
+use crate::cli::output::{Out, count, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
@@ -129,8 +129,8 @@ pub async fn token(command: TokenCommand, globals: &Globals, out: &Out) -> Resul
                 false => out.line(&url),
             }
             out.next(&format!(
-                "send the link to the customer; to revoke it before it expires, run 'reckoner token revoke {}'",
-                token.name
+                "send the link to the customer; to revoke it before it expires, run: reckoner token revoke {}",
+                shell_word(&token.name)
             ));
         }
         TokenCommand::List => show(&client.list_tokens().await?, out),
@@ -219,8 +219,8 @@ pub async fn audit(command: AuditCommand, globals: &Globals, out: &Out) -> Resul
     match command {
         AuditCommand::Export { after } => export(after, globals, out).await,
         AuditCommand::Verify { file, from } => {
-            let (input, mut text) = (Input::open(&file)?, String::new());
-            input.text()?.read_to_string(&mut text).map_err(|error| input.failed(&error))?;
+            let input = Input::open(&file)?;
+            let text = input.to_text()?;
             let head = audit::verify(&text, from.as_deref());
             let head = head.map_err(|why| Error::invalid(format!("{}: {why}", input.name)))?.unwrap_or_default();
             match out.is_json() {

@@ -13,9 +13,8 @@ use crate::cli::output::{Out, count};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::customer_rows::{self, Line};
+use crate::files::customer_rows::{self, ImportOptions, Line};
 use crate::files::documents::{expand, load};
-use crate::files::input::Input;
 use crate::files::standard::{self, IMPORT_ROWS_MAX};
 use crate::proto::{CreateCustomerRequest, ImportCustomersRequest};
 use crate::wire::profiles::IMPORT_BYTES_MAX;
@@ -29,8 +28,8 @@ const REFUSED_MAX: usize = 10_000;
 /// Arguments of `accounts import`.
 #[derive(Args, Clone, Debug)]
 pub struct CustomerImportArguments {
-    /// CSV or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`, `contract`,
-    /// `catalogue` and the fields of a profile. Pass `-` to read standard input
+    /// CSV, .xlsx, Parquet or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`,
+    /// `contract`, `catalogue` and the fields of a profile. Pass `-` to read standard input
     pub file: PathBuf,
     /// Default catalogue for imported customers whose row does not name a catalogue
     #[arg(long, value_name = "NAME")]
@@ -48,6 +47,8 @@ pub struct CustomerImportArguments {
     /// Grace period: how long after a billing cycle ends its usage is still accepted as on time
     #[arg(long, default_value_t)]
     pub grace: Grace,
+    #[command(flatten)]
+    pub read: ImportOptions,
 }
 
 /// What `accounts import -o json` prints.
@@ -84,11 +85,12 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
     };
 
     // The file goes call by call, so that its size does not matter.
-    let input = Input::open(&arguments.file)?;
-    // Readers of one input share their position, so the lines are counted before the rows are read.
+    let input = arguments.read.open(&arguments.file)?;
     let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));
     let total = total.map_err(|error| input.failed(&error))?;
-    let mut lines = customer_rows::customers(&input)?.peekable();
+    let mut notes = input.notes.clone();
+    let mut lines = customer_rows::customers(&input, &arguments.read, &mut notes)?.peekable();
+    notes.iter().for_each(|note| out.warn(note));
     let (client, mut report) = (globals.connect().await?, ImportReport::default());
     let bar = out.progress(total, "rows");
     let mut sent = Ok(());

@@ -1,17 +1,22 @@
 //! `simulate`: bills from files alone, by the function that computes them in the cluster. No server is asked, unless
 //! the usage is what a cycle really counted, which `against` fetches.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{SimulateError, Simulation, simulate};
+use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
 
 use super::against;
@@ -24,8 +29,12 @@ use crate::cli::metering::problems::{Problem, Problems, UNREADABLE};
 use crate::cli::output::Out;
 use crate::error::Error;
 use crate::files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
-use crate::files::input::STANDARD_INPUT;
-use crate::files::usage::UsageReader;
+use crate::files::input::{OpenInput, STANDARD_INPUT};
+use crate::files::rows::options::ReadOptions;
+use crate::files::usage::{Format, Row, UsageReader};
+use crate::files::written::{RecordTexts, RecordView};
+use crate::intake::ignored_columns::forgotten_attribute;
+use crate::intake::text_value::is_unique;
 
 /// Arguments of `simulate`.
 #[derive(Args, Clone, Debug)]
@@ -34,7 +43,7 @@ pub struct Simulate {
     /// one in effect is used. With --against, pass only the documents that you want to change
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
     pub files: Vec<PathBuf>,
-    /// Usage file in JSON Lines or CSV format, or - for standard input. Defaults to no usage
+    /// Usage file in JSON Lines, CSV, .xlsx or Parquet, or - for standard input. Defaults to no usage
     #[arg(long, value_name = "FILE", conflicts_with = "against")]
     pub usage: Option<PathBuf>,
     /// Billing cycle, such as 2024-09
@@ -59,6 +68,11 @@ pub struct Simulate {
     /// How to group the charges in the table
     #[arg(long, value_enum, default_value_t = By::Line, conflicts_with = "against")]
     pub by: By,
+    /// Format of the usage file. By default, it is detected from the file extension or the first character
+    #[arg(long, value_enum, requires = "usage")]
+    pub format: Option<Format>,
+    #[command(flatten)]
+    pub read: ReadOptions,
 }
 
 /// What `simulate -o json` prints.
@@ -115,17 +129,9 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
     }
 
     // Each record keeps its line number, so that a refusal can point into the file.
-    let (mut records, mut lines, mut refused) = (Vec::new(), Vec::new(), Problems::new(usize::MAX));
-    for row in usage.map(UsageReader::open).transpose()?.into_iter().flat_map(|own| own.rows_under(chosen.catalogue)) {
-        let row = row?;
-        match row.record {
-            Ok(record) => {
-                records.push(record);
-                lines.push(row.line);
-            }
-            Err(detail) => refused.add(row.line, UNREADABLE, &detail),
-        }
-    }
+    let mut refused = Problems::new(usize::MAX);
+    let usage = usage.map(|path| read_usage(path, arguments, &chosen, &mut refused, out)).transpose()?;
+    let (lines, records) = usage.unwrap_or_default();
 
     let simulation = Simulation {
         catalogue: chosen.catalogue,
@@ -180,6 +186,49 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         refused.len()
     ));
     Ok(exit)
+}
+
+/// The records of a usage file and their lines. Lines that are no records go to `refused`.
+fn read_usage(
+    path: &Path,
+    arguments: &Simulate,
+    chosen: &ChosenDocuments<'_>,
+    refused: &mut Problems,
+    out: &Out,
+) -> Result<(Vec<u64>, Vec<UsageRecord>), Error> {
+    let input = OpenInput::new(path)?.read_table(&arguments.read.table)?;
+    input.notes.iter().for_each(|note| out.warn(note));
+    let mut reader = UsageReader::with_options(&input, arguments.format, &arguments.read)?;
+    let attributes = chosen.catalogue.meters.iter().flat_map(|meter| &meter.attributes);
+    match forgotten_attribute(reader.left_out(), attributes.map(String::as_str)) {
+        Some(why) if arguments.read.columns.is_empty() => return Err(Error::invalid(format!("{}: {why}", input.name))),
+        why => why.iter().for_each(|why| out.warn(why)),
+    }
+
+    // A text without a meter is kept, so that the record is rejected for the missing meter.
+    let catalogue = LazyCell::new(|| Catalogue::compile(chosen.catalogue).ok());
+    let takes_text = |own: &RecordView<'_>| {
+        let names = [own.service, own.usage_type, own.operation, own.region];
+        catalogue.as_ref().is_some_and(|catalogue| is_unique(catalogue, names) != Some(false))
+    };
+    let cycles = &chosen.hierarchy.cycles;
+    let calendar = Calendar::new(cycles.day, cycles.zone.as_deref(), &cycles.offsets).map_err(Error::invalid)?;
+    let parse = |written: RecordTexts<'_>| {
+        let mut view = written.view_with_text(None)?.resolve(takes_text)?;
+        view.days.place(&calendar, &mut view.values)?;
+        Ok::<_, Refusal>(view.to_record())
+    };
+
+    let mut rows = (Vec::new(), Vec::new());
+    while let Some(row) = reader.read(|written| parse(written).map_err(|refusal| refusal.detail)) {
+        match row? {
+            Row { line, record: Ok(record) } => rows.extend([(line, record)]),
+            Row { line, record: Err(detail) } => refused.add(line, UNREADABLE, &detail),
+        }
+    }
+    reader.check_mapping()?;
+    reader.notes().iter().for_each(|note| out.say(note));
+    Ok(rows)
 }
 
 /// Names what these bills take as untouched, though earlier cycles may have used it.

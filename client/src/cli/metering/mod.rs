@@ -1,8 +1,14 @@
 //! Commands that push and query usage.
 
+mod checked_records;
 pub mod consume;
+mod dry_run;
+mod file_marks;
 pub(super) mod problems;
 pub mod push;
 pub mod push_arguments;
+mod push_report;
+mod restate;
+mod sending;
 mod survey;
 pub mod usage;

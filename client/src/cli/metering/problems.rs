@@ -9,6 +9,8 @@ use crate::cli::output::Out;
 
 /// The reason of a line that is no record.
 pub const UNREADABLE: &str = "UNREADABLE";
+/// The reason of a last line that has grown since it was pushed.
+pub const LINE_CHANGED: &str = "LINE_CHANGED";
 /// Problems of a push that are listed for programs; more are counted.
 pub const PROBLEMS_LISTED: usize = 10_000;
 /// Different causes that are told; lines of others are counted.

@@ -9,7 +9,6 @@ use super::problems::{PROBLEMS_LISTED, Problems, UNREADABLE};
 use super::push_arguments::PushArguments;
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::input::Input;
 use crate::files::usage::UsageReader;
 use crate::files::written::RecordTexts;
 use crate::intake::text_value::MaybeText;
@@ -22,6 +21,8 @@ const LINES_NAMED: usize = 5;
 pub enum KnownBy {
     Id,
     Line,
+    /// By series and period, as restated totals.
+    Period,
 }
 
 /// What a pass over a file found.
@@ -34,6 +35,11 @@ pub struct Survey {
     pub problems: Problems,
     /// Why the file could not be read to its end, in the same case.
     pub stopped: Option<Error>,
+    /// Reading stopped at a last line that may still be being written.
+    pub is_cut_off: bool,
+    pub has_unterminated_record: bool,
+    /// What was skipped.
+    pub notes: Vec<String>,
 }
 
 enum Line {
@@ -44,13 +50,19 @@ enum Line {
     WithText(Box<UsageRecord>, Refusal),
 }
 
-/// Looks through a file. An error where only some of its records have ids.
-pub async fn survey(client: &Client, input: &Input, arguments: &PushArguments) -> Result<Survey, Error> {
-    let mut reader = UsageReader::new(input, arguments.format, arguments.mapping())?;
+/// Looks through a file. An error if only some of its records have ids, or if the mapping does not fit it.
+pub async fn survey(
+    client: &Client,
+    mut reader: UsageReader,
+    file: &str,
+    arguments: &PushArguments,
+) -> Result<Survey, Error> {
     let (mut with, mut without, mut named) = (0_u64, 0_u64, Vec::new());
     let (mut problems, mut stopped, since) = (Problems::new(PROBLEMS_LISTED), None, Instant::now());
 
-    while let Some(row) = reader.read(|written| Ok(Line::new(written, arguments.by_line))) {
+    while let Some(row) =
+        reader.read(|written| Ok(if arguments.restate { Line::WithId } else { Line::new(written, arguments.by_line) }))
+    {
         let row = match row {
             Ok(row) => row,
             Err(error) => {
@@ -82,23 +94,30 @@ pub async fn survey(client: &Client, input: &Input, arguments: &PushArguments) -
         }
     }
 
+    reader.check_mapping()?;
+
     let records = with + without;
-    match (with, without) {
-        (0, 0) if arguments.by_line => {}
-        // Problems are told when the file is sent: the good lines count once, also in the repaired file.
-        (_, 0) => return Ok(Survey { known_by: KnownBy::Id, records, problems: Problems::new(0), stopped: None }),
-        (0, _) => {}
+    let known_by = match (with, without) {
+        _ if arguments.restate => KnownBy::Period,
+        (0, 0) if arguments.by_line => KnownBy::Line,
+        (_, 0) => KnownBy::Id,
+        (0, _) => KnownBy::Line,
         _ => {
             let more = if without > named.len() as u64 { ", ..." } else { "" };
             return Err(Error::invalid(format!(
                 "{}: {without} of {records} records have no ID (line {}{more}); give every record an ID, or \
                  deduplicate by line number with --by-line; nothing was sent",
-                input.name,
+                file,
                 named.join(", ")
             )));
         }
+    };
+    // Other files report their problems when they are read again.
+    if known_by != KnownBy::Line {
+        (problems, stopped) = (Problems::new(0), None);
     }
-    Ok(Survey { known_by: KnownBy::Line, records, problems, stopped })
+    let (is_cut_off, has_unterminated_record) = (reader.is_cut_off(), reader.has_unterminated_record());
+    Ok(Survey { known_by, records, problems, stopped, is_cut_off, has_unterminated_record, notes: reader.notes() })
 }
 
 /// Whether a text was rejected because its meter was not found. The line itself may be valid.

@@ -11,7 +11,7 @@ use super::push;
 use super::push_arguments::PushArguments;
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::error::Error;
 use crate::proto;
 
@@ -21,7 +21,7 @@ const PAGE: u32 = 5_000;
 /// `usage ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum UsageCommand {
-    /// Send usage records from a JSON Lines file or a CSV file with a header. A record that the same producer
+    /// Send usage records from a JSON Lines file or a table with a header. A record that the same producer
     /// (--producer) sends again is counted only once, even if it is in a different file
     Push(PushArguments),
     /// Show a customer's usage totals (counters) for a billing cycle
@@ -137,7 +137,7 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
         ["account", "service", "usage type", "operation", "region", "attributes", "bucket", "quantity", "records", ""];
     out.table(&header, &[7, 8], rows.collect());
     out.say(&format!("{} of {} in {cycle}", crate::cli::output::count(count, "counter"), arguments.customer));
-    out.next(&format!("reckoner bills estimate --customer {} --cycle {cycle}", arguments.customer));
+    out.next(&format!("reckoner bills estimate --customer {} --cycle {cycle}", shell_word(&arguments.customer)));
     Ok(Exit::Ok)
 }
 

@@ -1,6 +1,6 @@
 //! `bank`: SEPA files go to the bank, statements come from it. The cluster writes and reads their XML.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -8,7 +8,7 @@ use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use crate::cli::output::{Out, count};
+use crate::cli::output::{Out, count, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
@@ -118,9 +118,7 @@ pub async fn run(command: BankCommand, globals: &Globals, out: &Out) -> Result<E
 
 /// The text of a statement or a SEPA file.
 pub fn read_xml(file: &Path) -> Result<String, Error> {
-    let (input, mut text) = (Input::open(file)?, String::new());
-    input.text()?.read_to_string(&mut text).map_err(|error| input.failed(&error))?;
-    Ok(text)
+    Input::open(file)?.to_text()
 }
 
 async fn file(client: &Client, arguments: BankFileArguments, out: &Out) -> Result<(), Error> {
@@ -234,7 +232,7 @@ async fn import(
     }
     if let Some(entry) = all.entries.iter().find(|entry| entry.state == "unplaced") {
         let owner = if entry.amount.starts_with('-') { "--payment ID" } else { "--customer ACCOUNT" };
-        out.next(&format!("reckoner bank place {} {owner}, or --other", entry.id));
+        out.next(&format!("reckoner bank place {} {owner}   # or, for other money: --other", shell_word(&entry.id)));
     }
     sent
 }

@@ -11,6 +11,7 @@ use crate::cli::Exit;
 use crate::cli::Globals;
 use crate::cli::output::Out;
 use crate::error::Error;
+use crate::files::customer_rows::ImportOptions;
 use crate::proto::{
     Balance, Hold, Instrument, Item, ItemsRequest, ListPayersRequest, Payer, PayerPartRequest, PayerReply, Payment,
     PutHoldRequest, SetPayerRequest,
@@ -74,11 +75,13 @@ pub enum PayersCommand {
     Uphold(ItemArguments),
     /// Migrate open items, unapplied cash and payment methods from another system
     Import {
-        /// CSV file with one opening balance or payment method per row. All rows use the columns `customer`, `payer`
-        /// and `name`. An opening balance also uses `amount`, `currency` and `due`. A payment method uses `kind`,
-        /// `token`, `iban`, `holder`, `mandate` and `signed`
+        /// CSV, .xlsx or Parquet file with one opening balance or payment method per row. All rows use the columns
+        /// `customer`, `payer` and `name`. An opening balance also uses `amount`, `currency` and `due`. A payment
+        /// method uses `kind`, `token`, `iban`, `holder`, `mandate` and `signed`
         #[arg(short, long, value_name = "FILE")]
         file: PathBuf,
+        #[command(flatten)]
+        read: Box<ImportOptions>,
     },
 }
 
@@ -127,7 +130,7 @@ impl From<ItemArguments> for ItemsRequest {
 pub async fn run(command: PayersCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
     let reply = match command {
-        PayersCommand::Import { file } => return payers_import::run(&file, &client, out).await,
+        PayersCommand::Import { file, read } => return payers_import::run(&file, &read, &client, out).await,
         PayersCommand::Show { customer, payer, all } => {
             let (customer, payer) = PayerArguments { customer, payer }.names();
             let request = ListPayersRequest { customer: customer.clone(), payer, freshness: None };

@@ -1,4 +1,4 @@
-//! `payers import`: open items, free money and instruments of another system, from a CSV file.
+//! `payers import`: open items, free money and instruments of another system, from a table.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,15 +6,14 @@ use std::path::Path;
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use reckoner_shard::base::refusal::Reason;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::cli::Exit;
 use crate::cli::customers::accounts_import::RefusedRow;
 use crate::cli::output::{Out, count};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::customer_rows::csv_lines;
-use crate::files::input::Input;
+use crate::files::customer_rows::{Cells, ImportOptions, table_lines};
 use crate::proto::{PutInstrumentRequest, PutOpeningRequest};
 
 /// The columns that a file may have.
@@ -25,8 +24,6 @@ const COLUMNS: [&str; 12] =
 const CUSTOMERS_AT_ONCE: usize = 64;
 
 /// One row of the file: an opening, an instrument, or both.
-#[derive(Default, Deserialize)]
-#[serde(default)]
 struct Row {
     customer: String,
     payer: String,
@@ -42,6 +39,14 @@ struct Row {
     signed: String,
 }
 
+impl Row {
+    fn new(mut cells: Cells) -> Row {
+        let [customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed] =
+            COLUMNS.map(|column| cells.remove(column).unwrap_or_default());
+        Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed }
+    }
+}
+
 /// What `payers import -o json` prints.
 #[derive(Default, Serialize)]
 struct ImportReport {
@@ -51,11 +56,14 @@ struct ImportReport {
 }
 
 /// Runs `payers import`.
-pub async fn run(file: &Path, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let (input, mut report) = (Input::open(file)?, ImportReport::default());
+pub async fn run(file: &Path, options: &ImportOptions, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let (input, mut report) = (options.open(file)?, ImportReport::default());
+    let mut notes = input.notes.clone();
+    let lines = table_lines(&input, &COLUMNS, options, &mut notes)?;
+    notes.iter().for_each(|note| out.warn(note));
     let mut customers: BTreeMap<String, Vec<(u64, Row)>> = BTreeMap::new();
-    for (line, row) in csv_lines::<Row>(&input, &COLUMNS)? {
-        match row {
+    for (line, row) in lines {
+        match row.map(Row::new) {
             Ok(row) => customers.entry(row.customer.clone()).or_default().push((line, row)),
             Err(why) => report.add(line, String::new(), Err(Error::invalid(why)))?,
         }

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
+use reckoner_client::directory::RESOLVE_ACCOUNTS_MAX;
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::rpc::usage::Usage;
 use reckoner_client::proto::{
-    FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
-    PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
+    CalendarsReply, CalendarsRequest, FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply,
+    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest,
+    UsageRow,
 };
 use reckoner_client::wire::usage::{RowVerdicts, record_with_text};
 use reckoner_raft::machine::Position;
@@ -26,6 +28,7 @@ use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller, CallerKind};
 use crate::gate::usage;
+use crate::routing::calendars;
 use crate::routing::context::Context;
 use crate::routing::rows::Row;
 use crate::routing::usage::batch;
@@ -144,6 +147,18 @@ impl Usage for UsageService {
     ) -> Result<Response<ListRefusalsReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(refusals::list(&self.0, &caller, request).await))
+    }
+
+    async fn calendars(&self, request: Request<CalendarsRequest>) -> Result<Response<CalendarsReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        if request.customers.len() > RESOLVE_ACCOUNTS_MAX {
+            return Err(
+                ApiError::invalid(format!("the request names more than {RESOLVE_ACCOUNTS_MAX} customers")).into()
+            );
+        }
+        let customers = request.customers.iter().filter(|own| caller.may_see(own)).map(|own| wire::account_in(own));
+        let customers = customers.collect::<Result<_, _>>()?;
+        Ok(Response::new(CalendarsReply { calendars: calendars::look_up(&self.0, customers).await? }))
     }
 
     async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {

@@ -145,7 +145,7 @@ fn set_security(
 }
 
 fn read(path: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(|error| Error::invalid(format!("cannot read {}: {error}", path.display())))
+    crate::files::input::Input::open(path)?.to_text()
 }
 
 /// An error never quotes its line, which may hold a secret.

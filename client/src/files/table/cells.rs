@@ -1,0 +1,82 @@
+//! Reads the text of a cell, and recognises cells that a spreadsheet has damaged.
+
+use csv::StringRecord;
+
+/// The errors that formulas leave, in English, German, French, Spanish and Dutch spreadsheets.
+const ERRORS: &str = "#N/A #REF! #VALUE! #DIV/0! #NAME? #NUM! #NULL! #SPILL! #CALC! #ERROR! #DATA! #NV #BEZUG! #WERT! \
+                      #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #¡REF! #¡VALOR! #¡DIV/0! #N/B #WAARDE!";
+
+/// A cell without the white space around it. A missing cell is empty.
+pub fn cell(row: &StringRecord, at: usize) -> &str {
+    let text = row.get(at).unwrap_or_default();
+    match text.as_bytes() {
+        [first @ b'!'..=b'~', .., b'!'..=b'~'] if *first != b'=' => text,
+        [b'!'..=b'~'] | [] => text,
+        _ => unwrapped(text),
+    }
+}
+
+/// Also removes the quotes that the CSV parser leaves: those after a space, and those of Excel's `="007"`.
+fn unwrapped(text: &str) -> &str {
+    let trimmed = text.trim_matches(|letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '\u{200b}'));
+    let opened = trimmed.strip_prefix("=\"").or(trimmed.strip_prefix('"').filter(|_| text.starts_with(' ')));
+    opened.and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.contains('"')).map_or(trimmed, str::trim)
+}
+
+/// Whether any cell of a row could fail [`check_intact`].
+pub fn may_be_damaged(row: &StringRecord) -> bool {
+    memchr::memchr2(b'+', b'#', row.as_slice().as_bytes()).is_some()
+}
+
+/// Rejects a formula error, and a value that may have lost digits. In a number column, programs write exact values
+/// with a small `e`, as in `1e+05`, or with all their digits, as in `1.200E+03`.
+pub fn check_intact(field: &str, cell: &str, is_number: bool) -> Result<(), String> {
+    let is_shortened = match is_number {
+        true => scientific(cell, "E+").is_some_and(|(decimals, power)| decimals < power),
+        false => scientific(cell, "E+").is_some() || scientific(cell, "e+").is_some_and(|(decimals, _)| decimals > 0),
+    };
+    if is_shortened {
+        return Err(format!(
+            "'{cell:.40}' was shortened by a spreadsheet to scientific notation, so digits of `{field}` are lost; \
+             format the column as text or as a number without an exponent, and export the data again"
+        ));
+    }
+    let is_overflow = || cell.len() >= 4 && cell.bytes().all(|byte| byte == b'#');
+    if cell.starts_with('#') && (is_overflow() || ERRORS.split(' ').any(|error| error == cell)) {
+        return Err(format!("{field}: '{cell:.40}' is a spreadsheet error, not a value; fix the cell or its formula"));
+    }
+    Ok(())
+}
+
+/// The number of decimals and the power of ten of `2.02409E+11` or `2,02409E+11`.
+fn scientific(cell: &str, exponent: &str) -> Option<(usize, usize)> {
+    let (digits, power) = cell.trim_start_matches('-').split_once(exponent)?;
+    let (whole, decimals) = digits.split_once(['.', ',']).unwrap_or((digits, ""));
+    let is_number = !whole.is_empty() && whole.bytes().chain(decimals.bytes()).all(|byte| byte.is_ascii_digit());
+    is_number.then_some((decimals.len(), power.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_cells_are_found() {
+        for damaged in ["2.02409E+11", "2,02409E+11", "1E+05", "1.2e+11", "#N/A", "#WERT!", "#######"] {
+            assert!(check_intact("id", damaged, false).unwrap_err().contains(damaged));
+        }
+        for intact in ["1e+05", "E+05", "ME+1", "#42", "#general"] {
+            assert_eq!(check_intact("id", intact, false), Ok(()));
+        }
+        for (number, is_intact) in [("1.2e+11", true), ("1.200E+03", true), ("1.20E+03", false), ("1.23457E+11", false)]
+        {
+            assert_eq!(check_intact("quantity", number, true).is_ok(), is_intact, "{number}");
+        }
+    }
+
+    #[test]
+    fn padding_and_wrapping_are_removed() {
+        let row: StringRecord = vec![" a\r", " \"b\"", "=\"007\"", "\u{a0}c\u{200b}", "\"d\"", "=1+1"].into();
+        assert_eq!(Vec::from_iter((0..7).map(|at| cell(&row, at))), ["a", "b", "007", "c", "\"d\"", "=1+1", ""]);
+    }
+}

@@ -1,0 +1,158 @@
+//! Turns a file into UTF-8 text: unpacks gzip, converts workbooks and Parquet files to CSV, and decodes other
+//! encodings. The result is stored, because most commands read a file twice. A UTF-8 file is not copied.
+
+use std::io::{self, BufRead as _, BufReader, Read as _};
+
+use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use flate2::bufread::MultiGzDecoder;
+
+use super::options::TableOptions;
+use super::source::Source;
+use super::spool::{Spool, check_expansion};
+use super::{parquet_file, workbook};
+
+const CHUNK_BYTES: usize = 64 << 10;
+
+pub const UTF_8_MARK: &[u8] = b"\xEF\xBB\xBF";
+
+/// The text of a document: a file that may be gzipped, in UTF-8 or UTF-16. Anything else is returned as it is.
+pub fn document_text(source: Source) -> Result<Source, String> {
+    let source = gunzip(source)?;
+    match utf_16_of(&source.beginning(4).map_err(failed)?)? {
+        Some(encoding) => transcode(&source, encoding),
+        None => Ok(source),
+    }
+}
+
+/// The text of a table or of JSON Lines. `notes` receives the assumptions that the user should know about.
+pub fn table_text(source: Source, options: &TableOptions, notes: &mut Vec<String>) -> Result<Source, String> {
+    let source = gunzip(source)?;
+    let beginning = source.beginning(4).map_err(failed)?;
+    let text = match &beginning[..] {
+        b"PK\x03\x04" => return workbook::to_csv(&source, options.sheet.as_deref(), notes),
+        b"PAR1" => return parquet_file::to_csv(&source),
+        b"\xD0\xCF\x11\xE0" => {
+            return Err("the file is an .xls workbook or is protected by a password; save it as .xlsx without a \
+                        password, or as CSV"
+                .to_owned());
+        }
+        b"\x28\xB5\x2F\xFD" => return Err("the file is compressed with zstd; decompress it: zstd -d FILE".to_owned()),
+        _ if beginning.starts_with(UTF_8_MARK) => source,
+        _ => match utf_16_of(&beginning)?.or(options.encoding).map_or_else(|| detect(&source, notes), Ok)? {
+            encoding if encoding == UTF_8 => source,
+            encoding => transcode(&source, encoding)?,
+        },
+    };
+    with_line_feeds(text)
+}
+
+fn failed(error: io::Error) -> String {
+    error.to_string()
+}
+
+fn gunzip(source: Source) -> Result<Source, String> {
+    if source.beginning(2).map_err(failed)? != b"\x1F\x8B" {
+        return Ok(source);
+    }
+    let mut decoder = MultiGzDecoder::new(BufReader::new(source.reader()));
+    let (mut spool, mut chunk) = (Spool::like(&source)?, vec![0; CHUNK_BYTES]);
+    loop {
+        let count =
+            decoder.read(&mut chunk).map_err(|_| "the gzip file is damaged or incomplete; download it again")?;
+        if count == 0 {
+            return spool.finish();
+        }
+        // Comparing with the bytes read so far stops a bomb at its beginning, however large it is.
+        check_expansion(&source, decoder.get_ref().get_ref().position(), spool.length + count as u64)?;
+        spool.write(&chunk[..count])?;
+    }
+}
+
+/// Recognises UTF-16 by its byte-order mark, or by the zero byte in an ASCII character.
+fn utf_16_of(beginning: &[u8]) -> Result<Option<&'static Encoding>, String> {
+    Ok(match beginning {
+        [0, 0, ..] | [_, _, 0, 0] => return Err("the file is UTF-32 or is not text; save it as UTF-8".to_owned()),
+        [0xFF, 0xFE, ..] | [_, 0, ..] => Some(UTF_16LE),
+        [0xFE, 0xFF, ..] | [0, _, ..] => Some(UTF_16BE),
+        _ => None,
+    })
+}
+
+/// Never substitutes a character: an invalid byte is an error.
+fn transcode(source: &Source, encoding: &'static Encoding) -> Result<Source, String> {
+    let (mut decoder, mut spool) = (encoding.new_decoder_with_bom_removal(), Spool::like(source)?);
+    let (mut input, mut text, mut line) = (BufReader::new(source.reader()), vec![0; CHUNK_BYTES], 1);
+    loop {
+        let bytes = input.fill_buf().map_err(failed)?;
+        let is_last = bytes.is_empty();
+        let (result, read, written) = decoder.decode_to_utf8_without_replacement(bytes, &mut text, is_last);
+        input.consume(read);
+        line += memchr::memchr_iter(b'\n', &text[..written]).count();
+        spool.write(&text[..written])?;
+        match result {
+            DecoderResult::Malformed(..) => {
+                return Err(format!("line {line} is not valid {}; save the file as UTF-8", encoding.name()));
+            }
+            DecoderResult::InputEmpty if is_last => return spool.finish(),
+            DecoderResult::InputEmpty | DecoderResult::OutputFull => (),
+        }
+    }
+}
+
+/// Chooses between UTF-8 and Windows-1252 by reading the whole file.
+fn detect(source: &Source, notes: &mut Vec<String>) -> Result<&'static Encoding, String> {
+    let (mut reader, mut bytes) = (source.reader(), Vec::with_capacity(CHUNK_BYTES + 3));
+    let (mut valid, mut invalid, mut is_western) = (0, 0, true);
+    loop {
+        let is_last = reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut bytes).map_err(failed)? == 0;
+        let mut unfinished = 0;
+        if !bytes.is_ascii() {
+            for chunk in bytes.utf8_chunks() {
+                valid += chunk.valid().bytes().filter(|byte| *byte >= 0xC0).count();
+                invalid += chunk.invalid().len();
+                unfinished = chunk.invalid().len();
+            }
+            is_western &= could_be_western(&bytes);
+        }
+        if is_last {
+            break;
+        }
+        // A character can straddle two chunks.
+        invalid -= unfinished;
+        bytes.drain(..bytes.len() - unfinished);
+    }
+
+    // Windows-1252 text is rarely valid UTF-8 by chance. A mix of both stays UTF-8, and its invalid rows are rejected.
+    if invalid <= 20 * valid {
+        return Ok(UTF_8);
+    }
+    if !is_western {
+        return Err("the file is not UTF-8, and does not look like Windows-1252; save it as UTF-8, or name its \
+                    encoding, as in --encoding windows-1251 or --encoding shift_jis"
+            .to_owned());
+    }
+    notes.push(
+        "the file is not UTF-8, so it is read as Windows-1252; to choose another encoding, use --encoding".to_owned(),
+    );
+    Ok(WINDOWS_1252)
+}
+
+/// Words in other scripts are long runs of bytes above 127. Windows-1252 also leaves five bytes unassigned.
+fn could_be_western(bytes: &[u8]) -> bool {
+    let is_unassigned = |byte: &u8| b"\x81\x8D\x8F\x90\x9D".contains(byte);
+    bytes.split(u8::is_ascii).all(|run| run.len() < 4 && !run.iter().any(is_unassigned))
+}
+
+/// Replaces the line ends of a file that uses carriage returns alone.
+fn with_line_feeds(source: Source) -> Result<Source, String> {
+    let beginning = source.beginning(CHUNK_BYTES).map_err(failed)?;
+    if beginning.contains(&b'\n') || !beginning.trim_ascii_end().contains(&b'\r') {
+        return Ok(source);
+    }
+    let (mut reader, mut spool, mut chunk) = (source.reader(), Spool::like(&source)?, vec![0; CHUNK_BYTES]);
+    while let count @ 1.. = reader.read(&mut chunk).map_err(failed)? {
+        chunk[..count].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        spool.write(&chunk[..count])?;
+    }
+    spool.finish()
+}

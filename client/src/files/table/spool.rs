@@ -1,0 +1,126 @@
+//! Temporary storage for unpacked and converted tables, with the limit that stops a compression bomb.
+
+use std::fs::File;
+use std::io::{BufWriter, Write as _};
+
+use super::source::Source;
+
+/// A file may always expand to this size.
+const FILE_ALLOWANCE: u64 = 128 << 20;
+/// Beyond its allowance, a file may expand by this factor. Real exports stay below 50, and gzip bombs reach 1,000.
+const EXPANSION_MAX: u64 = 200;
+/// A request body is unpacked in memory, up to this size.
+const MEMORY_BYTES_MAX: u64 = 16 << 20;
+
+pub const COLUMNS_MAX: usize = 1_000;
+/// A longer row is rejected without being kept in memory.
+pub const ROW_BYTES_MAX: usize = 1 << 20;
+
+/// Checks that `packed` bytes of a source may expand to `unpacked` bytes.
+pub(super) fn check_expansion(source: &Source, packed: u64, unpacked: u64) -> Result<(), String> {
+    match source.file() {
+        None if unpacked > MEMORY_BYTES_MAX => {
+            Err(format!("the table unpacks to more than {} MiB; split it into smaller ones", MEMORY_BYTES_MAX >> 20))
+        }
+        Some(_) if unpacked > FILE_ALLOWANCE.saturating_add(packed.saturating_mul(EXPANSION_MAX)) => Err(format!(
+            "the file unpacks to more than {} MiB plus {EXPANSION_MAX} times its size, which is the limit; if you \
+             trust the file, unpack it or save it as CSV first",
+            FILE_ALLOWANCE >> 20
+        )),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn too_many_columns() -> String {
+    format!("the table has too many columns, as at most {COLUMNS_MAX} are supported; remove some columns")
+}
+
+/// Collects bytes in the same kind of storage as the source that they are made from.
+pub(super) struct Spool {
+    file: Option<BufWriter<File>>,
+    memory: Vec<u8>,
+    pub length: u64,
+}
+
+impl Spool {
+    pub fn like(source: &Source) -> Result<Spool, String> {
+        let file = source.file().map(|_| tempfile::tempfile().map(BufWriter::new)).transpose().map_err(no_space)?;
+        Ok(Spool { file, memory: Vec::new(), length: 0 })
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.length += bytes.len() as u64;
+        match &mut self.file {
+            Some(file) => file.write_all(bytes).map_err(no_space),
+            None => self.memory.write_all(bytes).map_err(no_space),
+        }
+    }
+
+    pub fn finish(self) -> Result<Source, String> {
+        match self.file {
+            Some(file) => {
+                file.into_inner().map_err(|error| error.into_error()).and_then(Source::of_file).map_err(no_space)
+            }
+            None => Ok(Source::of_bytes(self.memory.into())),
+        }
+    }
+}
+
+fn no_space(error: std::io::Error) -> String {
+    let folder = std::env::temp_dir();
+    format!("cannot write a temporary file in {}: {error}; set TMPDIR to a directory with free space", folder.display())
+}
+
+/// Writes typed cells as CSV. A row takes exactly one line, so line numbers are row numbers: a line break in a cell
+/// becomes a carriage return. A space follows each number with decimals, which tells it from a text such as `1.200`.
+pub(super) struct CsvSpool<'s> {
+    origin: &'s Source,
+    spool: Spool,
+    column: usize,
+}
+
+impl<'s> CsvSpool<'s> {
+    pub fn new(origin: &'s Source) -> Result<CsvSpool<'s>, String> {
+        Ok(CsvSpool { origin, spool: Spool::like(origin)?, column: 0 })
+    }
+
+    pub fn text(&mut self, column: usize, text: &str) -> Result<(), String> {
+        self.move_to(column)?;
+        let text = text.trim();
+        if text.contains([',', '"', '\n', '\r']) {
+            let text = text.replace('"', "\"\"").replace("\r\n", "\r").replace('\n', "\r");
+            return self.write(&format!("\"{text}\""));
+        }
+        self.write(text)
+    }
+
+    pub fn number(&mut self, column: usize, digits: &str) -> Result<(), String> {
+        self.move_to(column)?;
+        self.write(digits)?;
+        self.write(if digits.contains('.') { " " } else { "" })
+    }
+
+    pub fn end_row(&mut self) -> Result<(), String> {
+        self.column = 0;
+        self.write("\n")
+    }
+
+    pub fn finish(self) -> Result<Source, String> {
+        let mut source = self.spool.finish()?;
+        source.is_converted = true;
+        Ok(source)
+    }
+
+    fn move_to(&mut self, column: usize) -> Result<(), String> {
+        if column >= COLUMNS_MAX {
+            return Err(too_many_columns());
+        }
+        let skipped = column.saturating_sub(std::mem::replace(&mut self.column, column));
+        self.spool.write(&[b','; COLUMNS_MAX][..skipped])
+    }
+
+    fn write(&mut self, text: &str) -> Result<(), String> {
+        check_expansion(self.origin, self.origin.length(), self.spool.length + text.len() as u64)?;
+        self.spool.write(text.as_bytes())
+    }
+}

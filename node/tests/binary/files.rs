@@ -1,0 +1,187 @@
+//! Usage files against a node: growing files, changed mappings, customers' days, restated totals and pasted commands.
+
+use serde_json::{Value, json};
+
+use super::{Server, VerbResult, program};
+
+const DOCUMENTS: &str = r#"
+kind: Catalogue
+name: shop
+currency: USD
+effective: 2024-09
+meters:
+  - { id: input, service: llm, usage_type: input, attributes: [model] }
+  - { id: output, service: llm, usage_type: output }
+  - { id: cost, service: llm, usage_type: cost, of: amount }
+skus: [{ id: input, match: { usage_type: input }, unit: tokens, rate: "0.01" }]
+---
+{ kind: Hierarchy, customer: "O'Neil & Co", catalogue: shop, cycles: { first: 2024-09, close: manual, zone: America/New_York } }
+"#;
+const CUSTOMER: &str = "O'Neil & Co";
+
+struct Shop {
+    server: Server,
+    folder: tempfile::TempDir,
+}
+
+impl Shop {
+    fn open() -> Shop {
+        let folder = tempfile::tempdir().unwrap();
+        let shop = Shop { server: Server::start(&folder.path().join("data")), folder };
+        shop.server.good(&["apply", "-f", &shop.write("shop.yaml", DOCUMENTS)]);
+        shop
+    }
+
+    fn write(&self, name: &str, text: &str) -> String {
+        let path = self.folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    }
+
+    /// Pushes a table for the customer and the service `llm`.
+    fn push(&self, text: &str, options: &str) -> VerbResult {
+        let (file, account) = (self.write("usage.csv", text), format!("account={CUSTOMER}"));
+        let fixed = ["usage", "push", "-o", "json", "-f", &file, "--set", &account, "--set", "service=llm"];
+        self.server.ask(&fixed.into_iter().chain(options.split_whitespace()).collect::<Vec<_>>())
+    }
+
+    /// The numbers of accepted and duplicate records, and the reasons of all problems.
+    fn outcome(&self, text: &str, options: &str) -> Value {
+        let result = self.push(text, options);
+        let report: Value = serde_json::from_str(&result.stdout).unwrap_or_else(|_| panic!("{}", result.stderr));
+        let reasons = Vec::from_iter(report["problems"].as_array().unwrap().iter().map(|own| &own["reason"]));
+        json!([report["accepted"], report["duplicate"], reasons])
+    }
+
+    fn counted(&self, cycle: &str) -> String {
+        let text = self.server.good(&["usage", "get", "-o", "json", "--customer", CUSTOMER, "--cycle", cycle]);
+        let usage: Value = serde_json::from_str(&text).unwrap();
+        let counter = |own: &Value| format!("{} {}", own["meter"], own["quantity"]).replace('"', "");
+        usage["counters"].as_array().unwrap().iter().map(counter).collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[test]
+fn a_last_row_without_a_line_break_counts_and_its_growth_is_reported() {
+    let shop = Shop::open();
+    for (end, producer) in [("\n", "lf"), ("\r\n", "crlf")] {
+        let push = |text: &str| {
+            shop.outcome(&text.replace('\n', end), &format!("--set usage_type=input --producer {producer}"))
+        };
+        let file = "start,quantity\n2024-09-02,1";
+        assert_eq!(push(file), json!([1, 0, []]));
+        assert_eq!(push(&format!("{file}\n2024-09-0")), json!([0, 1, []]), "an invalid last row waits");
+        assert_eq!(push(&format!("{file}\n2024-09-03,12")), json!([1, 1, []]));
+        assert_eq!(push(&format!("{file}\n2024-09-03,1234\n2024-09-04,100\n")), json!([1, 2, ["LINE_CHANGED"]]));
+    }
+    assert_eq!(shop.counted("2024-09"), format!("input {}", 2 * (1 + 12 + 100)));
+
+    let (file, options) = ("start,quantity\n2024-10-02,5", "--set usage_type=input");
+    assert_eq!(shop.outcome(file, options), json!([1, 0, []]));
+    assert_eq!(shop.outcome(&format!("{file}\n"), options), json!([0, 1, []]));
+}
+
+#[test]
+fn only_counted_records_are_called_duplicates() {
+    let (shop, file) = (Shop::open(), "start,in,out\n2024-09-02,10,1\n2024-09-03,20,\n2024-09-04,30,3\n");
+    for producer in ["", "--producer log"] {
+        let with = |options: &str| format!("{options} {producer}");
+        assert_eq!(shop.outcome(file, &with("--set usage_type=inptu --column quantity=in"))[0], 0);
+        assert_eq!(shop.outcome(file, &with("--quantity input=in")), json!([3, 0, []]));
+        assert_eq!(shop.outcome(file, &with("--quantity output=out --quantity input=in")), json!([2, 3, []]));
+        assert!(shop.push(file, &with("--quantity input=out")).stderr.contains("PRODUCER_MISMATCH"));
+    }
+    assert!(shop.push(file, "--set usage_type=input --column quantity=in").stderr.contains("other --column"));
+    assert_eq!(shop.counted("2024-09"), "input 120, output 8");
+
+    let other = "start,in,out\n2024-10-02,10,1\n2024-10-03,20,2\n";
+    assert_eq!(shop.outcome(other, "--set usage_type=input --column quantity=in"), json!([2, 0, []]));
+    let refused = shop.push(other, "--set usage_type=output --column quantity=out");
+    assert!(refused.code == 1 && refused.stderr.contains("nothing was sent"), "{}", refused.stderr);
+}
+
+#[test]
+fn a_date_is_the_customers_day_in_a_push_and_in_a_simulation() {
+    let (shop, file) = (Shop::open(), "id,usage_type,start,quantity\na,input,2024-09-30,100\nb,input,01.10.2024,200\n");
+    let preview: Value = serde_json::from_str(&shop.push(file, "--dry-run").stdout).unwrap();
+    assert_eq!([&preview["first"][1]["start"], &preview["first"][1]["cycle"]], ["2024-10-01T04:00:00Z", "2024-10"]);
+    assert_eq!(shop.counted("2024-10"), "");
+    assert_eq!(shop.outcome(file, "--zone UTC"), json!([2, 0, []]));
+    assert_eq!([shop.counted("2024-09"), shop.counted("2024-10")], ["input 100", "input 200"]);
+
+    let (documents, usage, account) =
+        (shop.write("shop.yaml", DOCUMENTS), shop.write("u.csv", file), format!("account={CUSTOMER}"));
+    let simulate = [
+        "simulate",
+        "-f",
+        &documents,
+        "--usage",
+        &usage,
+        "--set",
+        &account,
+        "--set",
+        "service=llm",
+        "--cycle",
+        "2024-10",
+    ];
+    assert!(shop.server.good(&simulate).contains("payable 2.00 USD"));
+
+    let ends_early = "id,usage_type,start,end,quantity\nc,input,2024-10-02,2024-10-02T01:00:00Z,1\n";
+    assert_eq!(shop.outcome(ends_early, ""), json!([0, 0, ["UNREADABLE"]]));
+}
+
+#[test]
+fn an_unmapped_attribute_stops_the_push() {
+    let (shop, file) = (Shop::open(), "id,usage_type,start,quantity,Model,remark\na,input,2024-09-30,100,large,x\n");
+    assert!(shop.push(file, "").stderr.contains("attributes.model=Model"));
+    assert_eq!(shop.outcome(file, "--column attributes.model=model"), json!([1, 0, []]));
+}
+
+#[test]
+fn restated_rows_are_added_up_and_can_be_lowered() {
+    let shop = Shop::open();
+    let restate = |rows: &str, more: &str| {
+        shop.outcome(
+            &format!("start;amount\n{rows}"),
+            &format!("--set usage_type=cost --set quantity=1 --restate --decimal-comma {more}"),
+        )
+    };
+    assert_eq!(restate("2024-09-02;1.000,50\n2024-09-02;20\n2024-09-30;0\n", ""), json!([3, 0, []]));
+    assert_eq!(restate("2024-09-02;1.000,50\n2024-09-02;#N/A\n2024-09-03;7\n", ""), json!([0, 0, ["UNREADABLE"]]));
+    assert_eq!(restate("2024-09-02;900\n2024-09-30;0\n", ""), json!([0, 1, ["VERSION_CONFLICT"]]));
+    assert_eq!(shop.counted("2024-09"), "cost 1020.5");
+    assert_eq!(restate("2024-09-02;900\n", "--as-of now"), json!([1, 0, []]));
+    assert_eq!(shop.counted("2024-09"), "cost 900");
+}
+
+#[test]
+fn suggested_commands_can_be_pasted() {
+    let shop = Shop::open();
+    shop.push("usage_type,start,quantity\ninput,2024-09-30,100\n", "");
+    let mut said = shop.server.ask(&["cycles", "close", "--customer", CUSTOMER, "--cycle", "2024-09"]).stderr;
+    said += &shop.server.ask(&["bills", "list", "--customer", CUSTOMER]).stderr;
+    said += &shop.server.ask(&["bills", "show", "--customer", CUSTOMER, "--cycle", "2024-09"]).stderr;
+    said += &shop.server.ask(&["accounts", "list"]).stderr;
+    let commands = Vec::from_iter(said.lines().filter_map(|line| line.strip_prefix("next: reckoner ")));
+    assert_eq!(commands.len(), 4, "{said}");
+    for command in commands {
+        let mut shell = std::process::Command::new("sh");
+        shell
+            .envs(program().get_envs().filter_map(|(name, value)| Some((name, value?))))
+            .env("RECKONER_ENDPOINT", &shop.server.address);
+        let output = shell.args(["-c", &format!("\"$0\" {command}"), env!("CARGO_BIN_EXE_reckoner")]).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
+fn settings_in_another_encoding_are_read_or_rejected() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, text) = (folder.path().join("node.toml"), "\u{feff}console_name = \"Müller\"\n");
+    let show = |bytes: Vec<u8>| {
+        std::fs::write(&path, bytes).unwrap();
+        super::run(&["config", "show", "--config", &path.display().to_string()])
+    };
+    assert!(show(text.encode_utf16().flat_map(u16::to_le_bytes).collect()).stdout.contains("Müller"));
+    assert!(show(text.chars().skip(1).map(|letter| letter as u8).collect()).stderr.contains("line 1 is not UTF-8"));
+}

@@ -10,14 +10,14 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
 use super::documents::{ApplyReport, submit};
-use crate::cli::output::Out;
+use crate::cli::output::{Out, shell_word};
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
 use crate::files::documents::{Document, expand, load, read_source};
 use crate::files::finding::Source;
 use crate::files::import::build::{ImportOptions, ImportedCatalogue, build};
 use crate::files::import::item::{Note, Origin, Pick, Treatment};
-use crate::files::import::{aws, azure, oci};
+use crate::files::import::{aws, azure, litellm, oci};
 
 /// Notes that are shown to people; all of them are in the JSON.
 const NOTES_SHOWN: usize = 50;
@@ -31,12 +31,14 @@ pub enum Provider {
     Azure,
     /// Oracle Cloud price list (JSON)
     Oci,
+    /// LiteLLM's model price list, model_prices_and_context_window.json
+    Litellm,
 }
 
 /// Arguments of `catalogue import`.
 #[derive(Args, Clone, Debug)]
 pub struct ImportArguments {
-    /// Cloud provider format of the price list
+    /// Format of the price list
     #[arg(long, value_enum, value_name = "FORM")]
     pub from: Provider,
     /// Price list files to import. Several files are combined into one catalogue
@@ -91,6 +93,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
         Provider::AwsOffer => aws::read_offers(&arguments.files, &pick)?,
         Provider::Azure => azure::read_lists(&arguments.files, &pick)?,
         Provider::Oci => oci::read_lists(&arguments.files, &pick)?,
+        Provider::Litellm => litellm::read_lists(&arguments.files, &pick)?,
     };
 
     // The new catalogue builds on its previous version, from a file or from the cluster.
@@ -151,7 +154,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
             applied.table(out);
             return Ok(applied.ended(globals, out));
         }
-        (None, Some(path)) => out.next(&format!("reckoner apply -f {}", path.display())),
+        (None, Some(path)) => out.next(&format!("reckoner apply -f {}", shell_word(path.display()))),
         (None, None) => out.next("use --out FILE to write the catalogue to a file, or --apply to apply it"),
     }
     if refused > 0 {

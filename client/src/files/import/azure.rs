@@ -24,6 +24,8 @@ const OFFER: &str = "azure-retail-prices";
 struct Page {
     #[serde(rename = "Items")]
     items: Vec<Row>,
+    #[serde(rename = "NextPageLink", default)]
+    next: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -70,10 +72,12 @@ pub fn read_lists(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
         None => only(&pages.iter().flat_map(|(.., page)| &page.items).map(|row| row.currency_code.as_str()).collect())?,
     };
     let mut list = List { currency, origins: Vec::new(), items: Vec::new(), pools: Vec::new(), notes: Vec::new() };
+    list.notes.extend(missing_pages(pages.iter().map(|(file, _, page)| (file.as_str(), page))));
 
     // The tiers of a meter may stand on several pages.
     let at = pick.effective.start();
     let mut meters: BTreeMap<String, Meter> = BTreeMap::new();
+    let mut not_in_force = BTreeMap::new();
     for (file, version, page) in pages {
         let products = page.items.iter().map(|row| &row.meter_id).collect::<BTreeSet<_>>().len();
         list.origins.push(Origin { file: file.clone(), offer: OFFER.to_owned(), version, products });
@@ -81,20 +85,80 @@ pub fn read_lists(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
         for (index, row) in page.items.into_iter().enumerate() {
             let is_in_force = row.effective_start_date.is_none_or(|start| start <= at)
                 && row.effective_end_date.is_none_or(|end| at < end);
+            let spot = Spot::new(&file, format!("Items[{index}]"));
             if row.kind != CONSUMPTION {
-                *others.entry(row.kind).or_default() += 1;
-            } else if is_in_force && row.currency_code == currency.as_str() {
-                add(&mut meters, row, Spot::new(&file, format!("Items[{index}]")));
+                *others.entry(format!("of type {}", row.kind)).or_default() += 1;
+            } else if row.currency_code != currency.as_str() {
+                *others.entry(format!("in {}", row.currency_code)).or_default() += 1;
+            } else if is_in_force {
+                add(&mut meters, row, spot);
+            } else {
+                not_in_force.entry(row.meter_id.clone()).or_insert((spot, row));
             }
         }
         let spot = Spot::new(&file, "Items");
-        let left_out = others.into_iter().map(|(kind, count)| format!("{count} rows of type {kind}"));
+        let left_out = others.into_iter().map(|(kind, count)| format!("{count} rows {kind}"));
         list.notes.extend(left_out.map(|message| Note::new(Treatment::LeftOut, &spot, message)));
+    }
+    for (id, (spot, row)) in not_in_force {
+        let when = match row.effective_start_date.filter(|start| at < *start) {
+            Some(start) => format!("begins later, on {}", start.date()),
+            None => format!("ended on {}", row.effective_end_date.unwrap_or_default().date()),
+        };
+        let effect = if meters.contains_key(&id) {
+            "its other prices are imported"
+        } else {
+            "it has no price in this catalogue"
+        };
+        let message =
+            format!("meter {id} ({}, {}) has a price that {when}; {effect}", row.product_name, row.meter_name);
+        list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
     }
     for (id, meter) in meters {
         add_item(id, meter, &mut list);
     }
     Ok(list)
+}
+
+/// Finds gaps in the chain of pages. A page does not say where it begins, but its link says where the next one does,
+/// and only the last page of a query has no link. A gap is rejected: a meter's higher tiers may be in it.
+fn missing_pages<'p>(pages: impl Iterator<Item = (&'p str, &'p Page)>) -> Vec<Note> {
+    let (mut queries, mut last_pages) = (BTreeMap::<&str, BTreeMap<usize, (&str, usize)>>::new(), 0);
+    for (file, page) in pages {
+        let Some(link) = page.next.as_deref().filter(|link| !link.is_empty()) else {
+            last_pages += 1;
+            continue;
+        };
+        let (query, rest) = link.split_once("skip=").unwrap_or((link, ""));
+        let end = rest.split('&').next().and_then(|skip| skip.parse().ok()).unwrap_or(0);
+        queries.entry(query).or_default().insert(end, (file, page.items.len()));
+    }
+
+    let mut notes = Vec::new();
+    let lacks_last = last_pages < queries.len();
+    for pages in queries.values() {
+        let mut before = 0;
+        for (end, (file, rows)) in pages {
+            if end - before > step_of(pages).max(*rows) {
+                let message =
+                    format!("pages are missing before this one, from $skip={before}; download them and pass all pages");
+                notes.push(Note::refused(&Spot::new(file, "NextPageLink"), message));
+            }
+            before = *end;
+        }
+        if let Some((_, (file, _))) = pages.last_key_value().filter(|_| lacks_last) {
+            let message = "the next page is missing, so meters or their higher tiers may be too; follow NextPageLink until \
+                           it is null, and pass all pages";
+            notes.push(Note::refused(&Spot::new(file, "NextPageLink"), message));
+        }
+    }
+    notes
+}
+
+/// The rows of a full page: the smallest distance between two links, but at most the 1,000 that the service sends.
+fn step_of<T>(pages: &BTreeMap<usize, T>) -> usize {
+    let starts = [0].into_iter().chain(pages.keys().copied());
+    pages.keys().zip(starts).map(|(end, start)| end - start).min().unwrap_or(0).min(1_000)
 }
 
 /// A row joins the others of its meter. Products that share a meter repeat its prices.
@@ -167,6 +231,38 @@ mod tests {
             r#"{{"meterId":"{meter}","meterName":"Hot LRS Data Stored","armRegionName":"westeurope",{}}}"#,
             fields.join(",")
         )
+    }
+
+    /// The notes for pages that each have one row and, except the last, a link with this `$skip`.
+    fn notes_of(pages: &[(Option<usize>, &str)]) -> Vec<String> {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |(at, (skip, more)): (usize, &(Option<usize>, &str))| {
+            let link = serde_json::json!(skip.map(|skip| format!("https://prices.example/api?$skip={skip}")));
+            let path = folder.path().join(format!("{at}.json"));
+            std::fs::write(&path, format!(r#"{{"Items":[{}],"NextPageLink":{link}}}"#, row(&format!("m-{at}"), more)))
+                .unwrap();
+            path
+        };
+        let pick = Pick { currency: None, effective: "2026-09".parse().unwrap() };
+        let list = read_lists(&pages.iter().enumerate().map(write).collect::<Vec<_>>(), &pick).unwrap();
+        list.notes.into_iter().map(|note| note.message).collect()
+    }
+
+    #[test]
+    fn missing_pages_and_later_prices_are_reported() {
+        assert_eq!(notes_of(&[(None, ""), (Some(2_000), ""), (Some(1_000), "")]), [""; 0]);
+        for (pages, part) in [
+            (&[(Some(1_000), "")][..], "the next page is missing"),
+            (&[(Some(1_000), ""), (Some(3_000), ""), (None, "")], "from $skip=1000"),
+            (&[(Some(2_000), ""), (None, "")], "from $skip=0"),
+            (
+                &[(None, r#""effectiveStartDate":"2026-10-01T00:00:00Z""#)],
+                "begins later, on 2026-10-01; it has no price",
+            ),
+            (&[(None, r#""effectiveEndDate":"2026-08-01T00:00:00Z""#)], "ended on 2026-08-01"),
+        ] {
+            assert!(matches!(&notes_of(pages)[..], [note] if note.contains(part)), "{part}");
+        }
     }
 
     #[test]

@@ -2,8 +2,6 @@
 //! that stand in the file.
 
 use std::fmt;
-use std::fs::File;
-use std::io::BufReader;
 use std::marker::PhantomData;
 use std::path::Path;
 
@@ -13,6 +11,8 @@ use serde::{Deserialize, Deserializer};
 
 use super::item::LIST_BYTES_MAX;
 use crate::error::Error;
+use crate::files::input::Input;
+use crate::files::rows::json::json_fault;
 
 /// An object in the order written; a key may stand in it twice, and the reader of the list says so.
 #[derive(Debug)]
@@ -77,19 +77,16 @@ impl<'de> Deserialize<'de> for Count {
 
 /// Reads a file as it comes from disk, so that what is not wanted never takes memory.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
-    let name = path.display();
-    let failed = |why: String| Error::invalid(format!("cannot read {name}: {why}"));
-    let file = File::open(path).map_err(|error| failed(error.to_string()))?;
-    let size = file.metadata().map_err(|error| failed(error.to_string()))?.len();
+    let input = Input::open(path)?;
+    let size = input.length()?;
     if size >= LIST_BYTES_MAX {
-        return Err(failed(format!(
+        return Err(input.failed(&format!(
             "the file has {size} bytes, but must be smaller than {LIST_BYTES_MAX}; split it by region"
         )));
     }
-    serde_json::from_reader(BufReader::with_capacity(1 << 16, file)).map_err(|error| {
-        let what = error.to_string();
-        let what = what.rfind(" at line ").map_or(what.as_str(), |at| &what[..at]).replace('`', "'");
-        Error::invalid(format!("{name}:{}:{}: {what}", error.line(), error.column()))
+    serde_json::from_reader(input.text()?).map_err(|error| {
+        let advice = if error.is_data() { "; check that --from names the format of this file" } else { "" };
+        Error::invalid(format!("{}:{}:{}: {}{advice}", input.name, error.line(), error.column(), json_fault(&error)))
     })
 }
 

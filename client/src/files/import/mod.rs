@@ -1,5 +1,6 @@
-//! Price lists of providers into catalogue documents. `aws`, `azure` and `oci` read a list's own form into items;
-//! `ladder` makes tiers of ranges; `apart` tells products apart that share a usage type; `build` makes the catalogue.
+//! Price lists of providers into catalogue documents. `aws`, `azure`, `litellm` and `oci` read a list's own form into
+//! items; `ladder` makes tiers of ranges; `apart` tells products apart that share a usage type; `build` makes the
+//! catalogue.
 
 mod apart;
 pub mod aws;
@@ -8,4 +9,5 @@ pub mod build;
 pub mod item;
 mod json;
 mod ladder;
+pub mod litellm;
 pub mod oci;

@@ -12,6 +12,8 @@ use serde::Serialize;
 
 /// Characters of a line that are shown. Programs write a whole JSON document on one line.
 const EXCERPT_MAX: usize = 160;
+/// Bytes that are shown of each end of a message.
+const MESSAGE_END_BYTES: usize = 600;
 
 /// A file's name and text, shared by all that is found in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +126,7 @@ impl Finding {
     }
 
     fn render(&self, style: Style) -> String {
-        let mut out = format!("{style}{}:{style:#} {}\n", self.word(), self.message);
+        let mut out = format!("{style}{}:{style:#} {}\n", self.word(), shortened(&self.message));
         match self.line_and_column() {
             None => {
                 let _ = writeln!(out, " --> {}", self.source.name);
@@ -167,6 +169,17 @@ impl fmt::Display for Finding {
 }
 
 impl std::error::Error for Finding {}
+
+/// A message without the middle of a very long value that it quotes.
+fn shortened(message: &str) -> String {
+    match message.len() > 2 * MESSAGE_END_BYTES {
+        true => {
+            let (start, end) = (floor(message, MESSAGE_END_BYTES), floor(message, message.len() - MESSAGE_END_BYTES));
+            format!("{}...{}", &message[..start], &message[end..])
+        }
+        false => message.to_owned(),
+    }
+}
 
 /// The part of a line around a character, and the position of that character in it.
 fn excerpt(line: &str, at: usize) -> (String, usize) {

@@ -7,7 +7,10 @@ import { path } from "./values.js";
 export interface FileMark {
   /** The number of lines sent so far. */
   lines: Int64;
-  /** The BLAKE3 hash of those lines, including line endings. Empty if no lines have been sent. */
+  /**
+   * The BLAKE3 hash of those lines, including line endings. Empty if no lines have been sent. `usage push` also
+   * mixes in its column mapping.
+   */
   digest: string;
 }
 
@@ -26,7 +29,10 @@ export interface OpenProducerReply {
 export interface FileMarkInput {
   /** The number of lines sent so far. */
   lines?: Int64;
-  /** The BLAKE3 hash of those lines, including line endings. Empty if no lines have been sent. */
+  /**
+   * The BLAKE3 hash of those lines, including line endings. Empty if no lines have been sent. `usage push` also
+   * mixes in its column mapping.
+   */
   digest?: string;
 }
 

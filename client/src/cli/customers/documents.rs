@@ -208,7 +208,7 @@ impl ApplyReport {
     pub(in crate::cli) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
         match self.state.as_str() {
             "done" => {
-                out.next("reckoner usage push -f usage.jsonl   # or, to list the customers: reckoner accounts list");
+                out.next("reckoner usage push -f usage.jsonl\n      or, to list the customers: reckoner accounts list");
                 Exit::Ok
             }
             "running" => {

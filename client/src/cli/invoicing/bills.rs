@@ -199,7 +199,7 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
                 ));
             }
             out.next(&format!(
-                "reckoner bills explain {} --line 1   # or: reckoner {verb} {}",
+                "reckoner bills explain {} --line 1\n      or: reckoner {verb} {}",
                 which.arguments(),
                 whose(customer, None, &cycle)
             ));
@@ -265,7 +265,7 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
         None => {
             out.say(&format!("{customer} has no bills yet"));
             out.next(&format!(
-                "reckoner accounts list   # then: reckoner cycles close {}",
+                "reckoner accounts list\n      then: reckoner cycles close {}",
                 whose(customer, None, &"CYCLE")
             ));
         }

@@ -118,7 +118,7 @@ impl PushOutcome {
             return Exit::Failed;
         }
         if broken.is_none() {
-            out.next("reckoner accounts list   # then: reckoner bills estimate --customer ACCOUNT --cycle CYCLE");
+            out.next("reckoner accounts list\n      then: reckoner bills estimate --customer ACCOUNT --cycle CYCLE");
         }
         Exit::Ok
     }

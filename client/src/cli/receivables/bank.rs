@@ -232,7 +232,7 @@ async fn import(
     }
     if let Some(entry) = all.entries.iter().find(|entry| entry.state == "unplaced") {
         let owner = if entry.amount.starts_with('-') { "--payment ID" } else { "--customer ACCOUNT" };
-        out.next(&format!("reckoner bank place {} {owner}   # or, for other money: --other", shell_word(&entry.id)));
+        out.next(&format!("reckoner bank place {} {owner}\n      or, for other money: --other", shell_word(&entry.id)));
     }
     sent
 }

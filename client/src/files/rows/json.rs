@@ -155,8 +155,8 @@ pub struct MemberCheck {
 
 impl MemberCheck {
     pub fn new(options: &ReadOptions) -> MemberCheck {
-        // Few records have an end or correct another.
-        let columns = options.columns.iter().filter(|own| !["end", "corrects"].contains(&&*own.field));
+        // Most files have no correction.
+        let columns = options.columns.iter().filter(|own| own.field != "corrects");
         let unseen = columns.map(|own| &own.column).chain(options.quantities.iter().map(|own| &own.column));
         MemberCheck { unseen: unseen.cloned().collect(), present: None }
     }

@@ -197,7 +197,7 @@ impl Client {
         self.ask(Target::Any, rpc::usage::RESOLVE, request).await
     }
 
-    /// The calendars of those customers, among up to 1,000, whose cycles are not the months of UTC.
+    /// The calendars of those customers, among up to 10,000, whose cycles are not the months of UTC.
     pub async fn calendars(&self, request: proto::CalendarsRequest) -> Result<proto::CalendarsReply, Error> {
         self.ask(Target::Any, rpc::usage::CALENDARS, request).await
     }

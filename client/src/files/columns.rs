@@ -79,6 +79,7 @@ impl Columns {
     }
 
     /// The fields of a row; an empty cell is an absent field.
+    #[inline]
     pub fn written<'r>(&'r self, row: &'r StringRecord) -> RecordTexts<'r> {
         let attributes = self.attributes.iter().map(|(at, name)| (name.as_str(), cell(row, *at)));
         let attributes = attributes.filter(|(_, value)| !value.is_empty());
@@ -98,8 +99,13 @@ impl Columns {
             end: optional(8),
             amount: optional(9),
             corrects: optional(10),
-            attributes: attributes.collect(),
+            attributes: if self.attributes.is_empty() { Vec::new() } else { attributes.collect() },
         }
+    }
+
+    /// Whether a row has an id.
+    pub(crate) fn has_id(&self, row: &StringRecord) -> bool {
+        self.positions[0].is_some_and(|at| !cell(row, at).is_empty())
     }
 
     /// What makes a row doubtful although it can be read.

@@ -174,14 +174,15 @@ impl UsageReader {
             }
             let TableRow { line, is_unterminated, .. } = self.row;
             let outcome = self.read_row(|written| {
-                let invalid = is_unterminated.then(|| written.clone().view_with_text(None).err()).flatten();
-                invalid
-                    .map_or_else(|| Ok(take.take().expect("only one record is taken")(written)), |own| Err(own.detail))
+                if is_unterminated && let Err(refusal) = written.clone().view_with_text(None) {
+                    return Err(refusal.detail);
+                }
+                take.take().expect("only one record is taken")(written)
             });
             let why = match outcome {
                 RowOutcome::Record(Ok(record)) => {
                     self.has_unterminated_record |= is_unterminated;
-                    return Some(Ok(Row { line, record }));
+                    return Some(Ok(Row { line, record: Ok(record) }));
                 }
                 RowOutcome::Empty => {
                     self.idle_rows += 1;
@@ -201,6 +202,23 @@ impl UsageReader {
             return Some(Ok(Row { line, record: Err(why) }));
         }
         None
+    }
+
+    /// Skips rows of a table as long as they have an id, without reading their other cells. Returns their number.
+    pub(crate) fn skip_rows_with_ids(&mut self) -> Result<u64, Error> {
+        let mut count = 0;
+        while let (Rows::Table(table), 1, 1, false) = (&mut self.rows, self.mappers.len(), self.next_mapper, self.over)
+        {
+            let row =
+                table.reader.next_row().map_err(|error| Error::invalid(format!("cannot read {}: {error}", self.name)));
+            let Some(row) = row.inspect_err(|_| self.over = true)? else { break };
+            if row.fault.is_some() || !table.columns[0].has_id(table.reader.cells()) {
+                (self.row, self.next_mapper) = (row, 0);
+                break;
+            }
+            count += 1;
+        }
+        Ok(count)
     }
 
     /// Whether reading has stopped at a last line that may be incomplete.
@@ -230,6 +248,7 @@ impl UsageReader {
     }
 
     /// Reads the current row with the current mapper. A fault of the whole row is reported once.
+    #[inline(always)]
     fn read_row<T>(&mut self, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
         let at = std::mem::replace(&mut self.next_mapper, self.mappers.len());
         if let Some(fault) = &self.row.fault {
@@ -277,6 +296,7 @@ impl Table {
         Ok(Rows::Table(Box::new(Table { reader, columns, numbers, left_out })))
     }
 
+    #[inline(always)]
     fn read<T>(&self, at: usize, mapper: &RowMapper, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
         let (columns, cells) = (&self.columns[at], self.reader.cells());
         if let Err(why) = columns.check(cells) {
@@ -285,7 +305,7 @@ impl Table {
         let is_typed = |field: &str| columns.position(field).is_some_and(|at| self.reader.is_typed_number(at));
         mapper.complete(
             columns.written(cells),
-            &|field, text| match text.bytes().all(|byte| byte.is_ascii_digit()) || is_typed(field) {
+            &|field, text| match is_typed(field) {
                 true => Ok(text.into()),
                 false => read_number(text, mapper.mark, || self.reader.suggests_decimal_comma(&self.numbers)),
             },

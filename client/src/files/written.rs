@@ -6,7 +6,7 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -195,7 +195,9 @@ impl<'r> RecordTexts<'r> {
         let some = |value: &'r str| (!value.is_empty()).then_some(value);
         let needed = |name: &str, value: &'r str| some(value).ok_or_else(|| format!("{name} is missing"));
         let number = |name: &str, value: &str| Excess::parse(value).map_err(|bad| format!("{name}: {bad}"));
-        let time = |name: &str, value: &str| value.parse::<Timestamp>().map_err(|bad| format!("{name}: {bad}"));
+        let time = |name: &str, value: &str| {
+            midnight_of(value).map_or_else(|| value.parse::<Timestamp>().map_err(|bad| format!("{name}: {bad}")), Ok)
+        };
 
         let account = AccountId::new(needed("account", self.account)?).map_err(|bad| format!("account: {bad}"))?;
         let (service, usage_type) = (needed("service", self.service)?, needed("usage_type", self.usage_type)?);
@@ -216,6 +218,18 @@ impl<'r> RecordTexts<'r> {
         let days = BareDays { start: self.start.len() == DATE_BYTES, end: self.end.len() == DATE_BYTES };
         Ok(RecordView { id, account, service, usage_type, operation, region, attributes, values, corrects, days })
     }
+}
+
+/// Reads `2026-09-04` several times faster than the general parser. `None` for every other text, valid or not.
+#[inline]
+fn midnight_of(text: &str) -> Option<Timestamp> {
+    let &[a, b, c, d, b'-', e, f, b'-', g, h] = text.as_bytes() else { return None };
+    let number = |digits: &[u8]| {
+        digits.iter().try_fold(0, |sum, digit| digit.is_ascii_digit().then(|| sum * 10 + i16::from(digit - b'0')))
+    };
+    let month = CycleId::new(number(&[a, b, c, d])?, number(&[e, f])? as u8)?;
+    let at = Timestamp(month.start().0 + i64::from(number(&[g, h])? - 1) * DAY);
+    month.period().contains(at).then_some(at)
 }
 
 /// Parses a quantity. Anything but a number is replaced by its hash.

@@ -1,5 +1,7 @@
 //! Looks up customers' calendars, so that a date without a time becomes that day in the customer's time zone.
 
+use std::sync::Arc;
+
 use hashbrown::{HashMap, HashSet};
 use reckoner_shard::base::calendar::{Calendar, UTC, ZoneOffsetDocument};
 use reckoner_shard::base::id::AccountId;
@@ -9,10 +11,13 @@ use reckoner_shard::usage::record::{RecordValues, UsageRecord};
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::directory::{Member, RESOLVE_ACCOUNTS_MAX};
+use crate::directory::Member;
 use crate::error::Error;
 use crate::files::written::BareDays;
 use crate::proto;
+
+/// Customers that one call can name.
+pub const CALENDARS_MAX: usize = 10_000;
 
 /// The calendars of the accounts of one file or request.
 #[derive(Debug, Default)]
@@ -34,29 +39,33 @@ impl Calendars {
         since: Instant,
         may_see: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<(), Error> {
-        let new: Vec<AccountId> = accounts.into_iter().filter(|own| !self.known.contains(*own)).cloned().collect();
-        if new.is_empty() || self.is_unsupported {
-            return Ok(());
-        }
-        client.prefetch(&new, since).await?;
         let mut memberships = Vec::new();
-        for account in new {
+        let mut missing = Vec::new();
+        for account in accounts {
+            if self.is_unsupported || self.known.contains(account) {
+                continue;
+            }
+            match client.directory().cached(account).filter(|cached| !cached.members.is_empty()) {
+                Some(cached) => self.add(account, cached.members, &mut memberships),
+                None => missing.push(account.clone()),
+            }
+        }
+        client.prefetch(&missing, since).await?;
+        for account in missing {
             let members = match client.directory().cached(&account) {
                 Some(cached) => cached.members,
                 None => client.members(&account, Timestamp::FIRST, since).await?,
             };
-            if !members.is_empty() && self.known.insert(account.clone()) {
-                memberships.push((account, members));
-            }
+            self.add(&account, members, &mut memberships);
         }
 
         let customers = memberships.iter().flat_map(|(_, members)| members.iter()).map(|member| member.root.as_str());
-        let customers: HashSet<&str> = customers.filter(|customer| may_see(customer)).collect();
-        let mut customers: Vec<String> = customers.into_iter().map(str::to_owned).collect();
-        customers.sort_unstable();
+        let mut customers: Vec<&str> = customers.filter(|customer| may_see(customer)).collect();
+        customers.dedup();
         let mut calendars = HashMap::new();
-        for some in customers.chunks(RESOLVE_ACCOUNTS_MAX) {
-            match client.calendars(proto::CalendarsRequest { customers: some.to_vec() }).await {
+        for some in customers.chunks(CALENDARS_MAX) {
+            let customers = some.iter().map(|own| (*own).to_owned()).collect();
+            match client.calendars(proto::CalendarsRequest { customers }).await {
                 Err(error) if error.is_unimplemented() => self.is_unsupported = true,
                 reply => {
                     for wire in reply?.calendars {
@@ -76,6 +85,13 @@ impl Calendars {
             }
         }
         Ok(())
+    }
+
+    /// An unknown account is looked up again later, because it may have been created by then.
+    fn add(&mut self, account: &AccountId, members: Arc<[Member]>, new: &mut Vec<(AccountId, Arc<[Member]>)>) {
+        if !members.is_empty() && self.known.insert(account.clone()) {
+            new.push((account.clone(), members));
+        }
     }
 
     /// The calendar of the customer that has an account at an instant.

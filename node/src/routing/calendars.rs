@@ -46,12 +46,16 @@ async fn in_shard(
         return Ok(rows.filter(|row| !row.calendar.is_default()).map(|row| (row.root, row.calendar)).collect());
     };
     shard_client::read_index(context, &shard).await?;
-    let find = move |state: &State| {
-        let mut found = Vec::new();
-        for root in roots {
-            found.extend(state.calendar(&root)?.filter(|own| !own.is_default()).map(|own| (root, own.clone())));
-        }
-        Ok::<_, ApiError>(found)
-    };
-    shard.inspect(find).await.map_err(|error| ApiError::of_group(error, id.0, 0))?
+    let mut all = Vec::new();
+    for roots in roots.chunks(shard_client::INSPECTED_MAX).map(<[AccountId]>::to_vec) {
+        let find = move |state: &State| {
+            let mut found = Vec::new();
+            for root in roots {
+                found.extend(state.own_calendar(&root)?.map(|own| (root, own.clone())));
+            }
+            Ok::<_, ApiError>(found)
+        };
+        all.extend(shard.inspect(find).await.map_err(|error| ApiError::of_group(error, id.0, 0))??);
+    }
+    Ok(all)
 }

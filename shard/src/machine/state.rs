@@ -496,15 +496,18 @@ impl State {
         Some((name, newest(self.catalogues.get(name)?, root)?))
     }
 
-    /// A customer's time zone and billing day, or `None` for an unknown customer.
+    /// A customer's time zone and billing day, unless it is unknown or is billed by calendar month in UTC.
     ///
     /// # Errors
     /// WRONG_SHARD or SLOT_MOVING if the customer's slot is not served here.
-    pub fn calendar(&self, root: &AccountId) -> Result<Option<&Calendar>, Refusal> {
+    pub fn own_calendar(&self, root: &AccountId) -> Result<Option<&Calendar>, Refusal> {
         let slot = slot_of(root.as_str());
         self.check_owned(slot)?;
         let data = self.slots[usize::from(slot.0)].as_ref().map(|live| &live.data);
-        Ok(data.and_then(|data| Some(data.roots[data.roots.number_of(root)?].calendar())))
+        // Plain customers have the default, so a slot with no others needs no lookup.
+        let data = data.filter(|data| data.roots.exceptions().next().is_some());
+        let calendar = data.and_then(|data| Some(data.roots[data.roots.number_of(root)?].calendar()));
+        Ok(calendar.filter(|own| !own.is_default()))
     }
 
     /// WRONG_SHARD where the slot is not owned here, SLOT_MOVING where it is leaving.

@@ -72,7 +72,8 @@ pub async fn survey(
         };
         let problem = match row.record {
             Ok(Line::WithId) => {
-                with += 1;
+                // A read error is reported when the records are sent.
+                with += 1 + reader.skip_rows_with_ids().unwrap_or(0);
                 continue;
             }
             Err(why) => {

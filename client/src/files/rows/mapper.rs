@@ -79,6 +79,7 @@ impl RowMapper {
     }
 
     /// Hands the fields of a row to `take` as records have them.
+    #[inline(always)]
     pub(crate) fn complete<T>(
         &self,
         written: RecordTexts<'_>,
@@ -90,6 +91,12 @@ impl RowMapper {
         }
         let mut written: RecordTexts<'_> = written;
         self.mapping.fixed.iter().for_each(|own| written.set(&own.field, &own.column));
+
+        // Most rows need no rewriting.
+        let is_whole = written.amount.is_empty() && written.quantity.bytes().all(|byte| byte.is_ascii_digit());
+        if is_whole && self.usage_type.is_none() && self.times.keeps(written.start) && self.times.keeps(written.end) {
+            return RowOutcome::Record(take(written));
+        }
         let (id, corrects) = (self.id_of(written.id), self.id_of(written.corrects));
         match self.values(&written, number) {
             Ok([quantity, amount, start, end]) => RowOutcome::Record(take(RecordTexts {

@@ -7,6 +7,7 @@ const ERRORS: &str = "#N/A #REF! #VALUE! #DIV/0! #NAME? #NUM! #NULL! #SPILL! #CA
                       #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #¡REF! #¡VALOR! #¡DIV/0! #N/B #WAARDE!";
 
 /// A cell without the white space around it. A missing cell is empty.
+#[inline(always)]
 pub fn cell(row: &StringRecord, at: usize) -> &str {
     let text = row.get(at).unwrap_or_default();
     match text.as_bytes() {
@@ -17,6 +18,7 @@ pub fn cell(row: &StringRecord, at: usize) -> &str {
 }
 
 /// Also removes the quotes that the CSV parser leaves: those after a space, and those of Excel's `="007"`.
+#[inline(never)]
 fn unwrapped(text: &str) -> &str {
     let trimmed = text.trim_matches(|letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '\u{200b}'));
     let opened = trimmed.strip_prefix("=\"").or(trimmed.strip_prefix('"').filter(|_| text.starts_with(' ')));

@@ -11,6 +11,7 @@ use super::formats_test::{parquet, read, workbook};
 use super::numbers::{DecimalMark, read_number};
 use super::times::{TimeReader, zone_named};
 use crate::files::rows::options::ReadOptions;
+use crate::files::written::RecordTexts;
 
 /// 1234567 as `1.234.567`.
 fn grouped(number: u64, separator: &str) -> String {
@@ -80,6 +81,12 @@ proptest! {
         let expected = format!("2026-{month:02}-{day:02}");
         prop_assert_eq!(TimeReader::new(pattern.parse().ok(), None).read(&written).unwrap(), &*expected);
         prop_assert_eq!(TimeReader::default().read(&written).ok().map(String::from), (day > 12 || day == month).then_some(expected));
+    }
+
+    #[test]
+    fn a_standard_date_is_read_as_the_general_parser_reads_it(start in "(19[67]|20[02]|220)[0-4]-[01][0-9]-[0-3][0-9]") {
+        let written = RecordTexts { account: "a", service: "s", usage_type: "u", quantity: "1", start: &start, ..RecordTexts::default() };
+        prop_assert_eq!(written.record().ok().map(|own| own.start), start.parse().ok());
     }
 
     #[test]

@@ -141,18 +141,28 @@ impl TableReader {
 
     /// The next row, or `None` at the end.
     pub fn next_row(&mut self) -> io::Result<Option<TableRow>> {
-        let unreadable = loop {
+        let (first_line, unreadable) = loop {
             self.reader.get_mut().row_bytes = 0;
             let line = self.reader.position().line() + self.position.line - 1;
             match self.reader.read_record(&mut self.row).map_err(csv::Error::into_kind) {
                 Ok(false) => return Ok(None),
                 // Spreadsheets write their empty rows, and DOS programs end a file with Ctrl-Z.
                 Ok(true) if (0..self.row.len()).all(|at| matches!(cell(&self.row, at), "" | "\u{1a}")) => (),
-                Ok(true) => break None,
+                Ok(true) => break (line, None),
                 Err(csv::ErrorKind::Io(error)) => return Err(io::Error::other(format!("line {line}: {error}"))),
-                Err(_) => break Some("the row is not UTF-8; save the file as UTF-8"),
+                Err(_) => break (line, Some("the row is not UTF-8; save the file as UTF-8")),
             }
         };
+
+        // Nearly every row is one line with the expected cells, and differs from the header in its first cell.
+        let is_one_line = self.reader.position().line() + self.position.line - 2 == first_line;
+        let is_ordinary = is_one_line && unreadable.is_none() && self.row.len() == self.named;
+        if is_ordinary
+            && self.reader.position().byte() < self.source.length()
+            && cell(&self.row, 0) != self.header.get(0).unwrap_or_default()
+        {
+            return Ok(Some(TableRow { line: first_line, fault: None, is_unterminated: false }));
+        }
 
         let mut breaks = 0;
         if memchr::memchr(b'\n', self.row.as_slice().as_bytes()).is_some() {

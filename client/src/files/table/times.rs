@@ -126,9 +126,15 @@ impl TimeReader {
         TimeReader { pattern, zone }
     }
 
+    /// Whether [`TimeReader::read`] would return a text as it is.
+    #[inline]
+    pub fn keeps(&self, text: &str) -> bool {
+        text.is_empty() || (self.pattern.is_none() && is_standard(text))
+    }
+
     /// A date as `2026-09-04`, or an instant in RFC 3339.
     pub fn read<'t>(&self, text: &'t str) -> Result<Cow<'t, str>, String> {
-        if text.is_empty() || (self.pattern.is_none() && is_standard(text)) {
+        if self.keeps(text) {
             return Ok(text.into());
         }
         self.written(text, self.moment(text)?.ok_or_else(|| unknown(text))?).map(Cow::Owned)

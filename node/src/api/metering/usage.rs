@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-use reckoner_client::directory::RESOLVE_ACCOUNTS_MAX;
+use reckoner_client::intake::calendars::CALENDARS_MAX;
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::rpc::usage::Usage;
 use reckoner_client::proto::{
@@ -151,10 +151,8 @@ impl Usage for UsageService {
 
     async fn calendars(&self, request: Request<CalendarsRequest>) -> Result<Response<CalendarsReply>, Status> {
         let (caller, request) = caller::split(request)?;
-        if request.customers.len() > RESOLVE_ACCOUNTS_MAX {
-            return Err(
-                ApiError::invalid(format!("the request names more than {RESOLVE_ACCOUNTS_MAX} customers")).into()
-            );
+        if request.customers.len() > CALENDARS_MAX {
+            return Err(ApiError::invalid(format!("the request names more than {CALENDARS_MAX} customers")).into());
         }
         let customers = request.customers.iter().filter(|own| caller.may_see(own)).map(|own| wire::account_in(own));
         let customers = customers.collect::<Result<_, _>>()?;

@@ -11,7 +11,7 @@ use super::columns::ColumnName;
 use super::input::{Input, OpenInput};
 use super::rows::json::json_fault;
 use super::table::cells::{cell, check_intact};
-use super::table::headings::{FieldNames, is_alike, listed};
+use super::table::headings::{FieldNames, Headings, is_alike, listed};
 use super::table::numbers::{DecimalMark, read_number};
 use super::table::options::TableOptions;
 use super::table::reader::{ExpectedHeader, RowFault, TableReader};
@@ -48,6 +48,8 @@ const METADATA_PREFIX: &str = "metadata.";
 /// The columns that hold numbers and days, in imports of customers and of payers.
 const NUMBERS: [&str; 2] = ["seats", "amount"];
 const DAYS: [&str; 3] = ["since", "due", "signed"];
+/// The optional columns that decide what is billed or collected.
+const TERMS: [&str; 7] = ["since", "plan", "seats", "contract", "due", "currency", "payer"];
 
 /// The number of a line, and its row or why it has none.
 pub type Line<R> = (u64, Result<R, String>);
@@ -195,6 +197,7 @@ pub fn table_lines(
         )));
     }
     names.check_spelling(&headings).map_err(|why| input.failed(&why))?;
+    check_terms_are_mapped(&headings, columns, options).map_err(|why| input.failed(&why))?;
     notes.extend(reader.title_note());
     notes.extend((!headings.ignored.is_empty()).then(|| {
         let ignored = listed(headings.ignored.iter().map(String::as_str));
@@ -203,6 +206,26 @@ pub fn table_lines(
 
     let times = TimeReader::new(options.table.time_format.clone(), options.table.zone.clone());
     Ok(Box::new(ImportTable { reader, fields: headings.fields, options: options.clone(), times, has_failed: false }))
+}
+
+/// Rejects an ignored heading such as `Due Date`. A row that is imported without that term cannot be changed later.
+fn check_terms_are_mapped(headings: &Headings, columns: &[&str], options: &ImportOptions) -> Result<(), String> {
+    let is_absent = |field: &&&str| {
+        columns.contains(field) && !headings.has(field) && options.fixed.iter().all(|own| own.field != ***field)
+    };
+    for field in TERMS.iter().filter(is_absent) {
+        let has_word = |heading: &&String| {
+            heading.split(|letter: char| !letter.is_alphanumeric()).any(|word| word.eq_ignore_ascii_case(field))
+        };
+        if let Some(heading) = headings.ignored.iter().find(has_word) {
+            return Err(format!(
+                "column '{heading}' is not mapped, but may hold `{field}`; read it with --column {}, or ignore it with \
+                 --set {field}=",
+                shlex::try_quote(&format!("{field}={heading}")).unwrap_or_default()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The column for a heading. Case and punctuation do not matter, so `Tax ID` is `tax_id`.
@@ -300,6 +323,7 @@ mod tests {
             ("customer,email,E-Mail\na,,", "twice"),
             ("customer,\na,b", "without a heading"),
             ("customer,plna\na,b", "looks like 'plan'"),
+            ("customer,Plan Name\na,b", "--column 'plan=Plan Name'"),
             ("customer\n#N/A", "spreadsheet error"),
             ("customer\n1.23457E+11", "shortened"),
             ("customer,since\na,10/03/2026", "--time-format"),

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::series::SeriesKey;
@@ -63,11 +62,17 @@ impl TotalList {
         &self.totals
     }
 
-    /// The start of the latest period with usage. An export that reaches further is newer.
-    pub fn latest_usage(&self) -> Timestamp {
-        let has_usage =
-            |own: &&UsageRecord| !own.quantity.is_zero() || own.amount.is_some_and(|own| own != Money::ZERO);
-        self.totals.iter().filter(has_usage).map(|own| own.start).max().unwrap_or_default()
+    /// The time of the export: `stated`, or else the start of the latest period with usage. A time in the future is a
+    /// mistake, and would block every later export.
+    pub fn as_of(&self, stated: Option<Timestamp>, now: Timestamp) -> Result<Timestamp, Error> {
+        let is_possible = |at: &Timestamp| at.0 <= now.0 + DAY;
+        let with_usage = self.totals.iter().filter(|own| counted(own) != 0).map(|own| own.start);
+        match stated {
+            Some(at) if !is_possible(&at) => {
+                Err(Error::invalid(format!("the export's time, {at}, lies in the future; check --as-of")))
+            }
+            _ => Ok(stated.or(with_usage.filter(is_possible).max()).unwrap_or_default()),
+        }
     }
 
     /// Sends all totals. Returns a verdict for each, and one log position for each shard.
@@ -75,7 +80,7 @@ impl TotalList {
         &self,
         client: &Client,
         producer: ProducerId,
-        as_of: Option<Timestamp>,
+        as_of: Timestamp,
         settings: BatchSettings,
     ) -> Result<(Vec<Verdict>, Vec<Position>), Error> {
         let verdicts = Arc::new(Mutex::new(vec![None; self.totals.len()]));
@@ -84,19 +89,28 @@ impl TotalList {
             let mut verdicts = shared.lock();
             answered.ids().flat_map(str::parse::<usize>).for_each(|at| verdicts[at] = Some(answered.verdict.clone()));
         };
-        let as_of = as_of.unwrap_or_else(|| self.latest_usage());
         let batcher = Batcher::of_totals(client.clone(), producer, as_of, settings, sink).await?;
-        for window in self.totals.chunks(WINDOW) {
-            let accounts: Vec<AccountId> = window.iter().map(|own| own.account.clone()).collect();
-            batcher.look_up(&accounts).await?;
-            for total in window {
-                batcher.push_record(None, total).await?;
+
+        // Credits come after the charges that they reduce.
+        let (credits, charges): (Vec<_>, Vec<_>) = self.totals.iter().partition(|own| counted(own) < 0);
+        for totals in [charges, credits] {
+            for window in totals.chunks(WINDOW) {
+                let accounts: Vec<AccountId> = window.iter().map(|own| own.account.clone()).collect();
+                batcher.look_up(&accounts).await?;
+                for total in window {
+                    batcher.push_record(None, total).await?;
+                }
             }
+            batcher.flush().await?;
         }
-        batcher.flush().await?;
         let verdicts: Option<Vec<Verdict>> = std::mem::take(&mut *verdicts.lock()).into_iter().collect();
         let verdicts =
             verdicts.ok_or_else(|| Error::unavailable("some totals got no ingest result; send them again"))?;
         Ok((verdicts, batcher.positions()))
     }
+}
+
+/// Only a meter that counts money takes a record with an amount.
+fn counted(total: &UsageRecord) -> i128 {
+    total.amount.map_or(total.quantity.0, |amount| amount.0)
 }

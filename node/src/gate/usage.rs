@@ -74,6 +74,7 @@ pub async fn restate(
 
     let mut list = TotalList::default();
     let places: Vec<_> = rows.into_iter().map(|row| row.record.and_then(|record| list.add(record))).collect();
+    let as_of = list.as_of(as_of, context.clock.now()).map_err(ApiError::of_client)?;
     let sent = list.send(&context.client, rows::producer_in(producer)?, as_of, BatchSettings::default()).await;
     let (verdicts, positions) = sent.map_err(ApiError::of_client)?;
     Ok((places.into_iter().map(|at| at.map_or_else(Verdict::Refused, |at| verdicts[at].clone())).collect(), positions))

@@ -143,7 +143,7 @@ fn restated_rows_are_added_up_and_can_be_lowered() {
     let restate = |rows: &str, more: &str| {
         shop.outcome(
             &format!("start;amount\n{rows}"),
-            &format!("--set usage_type=cost --set quantity=1 --restate --decimal-comma {more}"),
+            &format!("--set usage_type=cost --set quantity=1 --restate --producer export --decimal-comma {more}"),
         )
     };
     assert_eq!(restate("2024-09-02;1.000,50\n2024-09-02;20\n2024-09-30;0\n", ""), json!([3, 0, []]));
@@ -152,6 +152,34 @@ fn restated_rows_are_added_up_and_can_be_lowered() {
     assert_eq!(shop.counted("2024-09"), "cost 1020.5");
     assert_eq!(restate("2024-09-02;900\n", "--as-of now"), json!([1, 0, []]));
     assert_eq!(shop.counted("2024-09"), "cost 900");
+
+    // A credit can precede its charge, and a mistyped year does not date the export.
+    assert_eq!(restate("2024-10-01;-30\n2024-10-02;100\n2124-10-03;1\n", ""), json!([2, 0, ["TOO_FAR_AHEAD"]]));
+    assert_eq!(restate("2024-10-01;-40\n2024-10-02;100\n2024-10-03;1\n", ""), json!([2, 1, []]));
+    for slip in ["--restate --set region=eu", ""] {
+        let options = format!("--set usage_type=cost --set quantity=1 --producer export {slip}");
+        assert!(shop.push("start,amount\n2024-10-02,100\n", &options).stderr.contains("PRODUCER_MISMATCH"));
+    }
+    assert_eq!(shop.counted("2024-10"), format!("cost {}", 100 - 40 + 1));
+}
+
+#[test]
+fn opening_balances_with_one_name_are_not_taken_for_a_repetition() {
+    let shop = Shop::open();
+    let file = shop
+        .write("open.csv", &format!("Customer,Name,Invoice,Amount\n{CUSTOMER},Beta,1,100\n{CUSTOMER},Beta,2,100\n"));
+    let result = shop.server.ask(&["payers", "import", "-f", &file]);
+    assert_eq!(result.stdout.trim(), "0 rows imported, 0 the same, 2 refused");
+    assert!(result.stderr.contains("--column name="), "{}", result.stderr);
+}
+
+#[test]
+fn a_customer_that_has_left_cannot_sign_up_again_unnoticed() {
+    let shop = Shop::open();
+    shop.server.good(&["customers", "create", "w", "--since", "2024-09-01", "--close", "manual"]);
+    shop.server.good(&["customers", "end", "w", "--on", "2024-09-16"]);
+    let again = shop.server.ask(&["customers", "create", "w", "--close", "manual"]);
+    assert!(again.code == 1 && again.stderr.contains("has the end date 2024-09-16"), "{}", again.stderr);
 }
 
 #[test]

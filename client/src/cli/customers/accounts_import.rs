@@ -84,6 +84,13 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
         rows: Vec::new(),
     };
 
+    if arguments.read.table.zone.is_some() {
+        return Err(Error::invalid(
+            "imported customers are billed in UTC, and --zone cannot change that; remove --zone, or create a customer \
+             with its own time zone from a Hierarchy document with `cycles.zone`",
+        ));
+    }
+
     // The file goes call by call, so that its size does not matter.
     let input = arguments.read.open(&arguments.file)?;
     let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));

@@ -48,7 +48,7 @@ struct MeterTotal {
     cycle: CycleId,
     meter: MeterId,
     records: u64,
-    /// The sum of the records' quantities, whatever the meter's aggregation.
+    /// The sum of the records' quantities, or of their amounts if they have any, whatever the meter's aggregation.
     quantity: Quantity,
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn run(file: &str, mut records: CheckedRecords<'_>, out: &Out) 
                 }
             };
             let (count, sum) = totals.entry((cycle, meter.clone())).or_default();
-            (*count, *sum) = (*count + 1, sum.saturating_add(quantity.0));
+            (*count, *sum) = (*count + 1, sum.saturating_add(record.amount.map_or(quantity.0, |amount| amount.0)));
             if is_unpriced && unpriced.len() < UNPRICED_LISTED {
                 unpriced.insert((*record.series().dimensions).clone());
             }
@@ -141,10 +141,6 @@ fn show(report: &DryRunReport, out: &Out) {
             vec![own.cycle.to_string(), own.meter.to_string(), own.records.to_string(), own.quantity.to_string()]
         };
         out.line("");
-        out.table(
-            &["cycle", "meter", "records", "sum of quantities"],
-            &[2, 3],
-            report.totals.iter().map(total).collect(),
-        );
+        out.table(&["cycle", "meter", "records", "sum"], &[2, 3], report.totals.iter().map(total).collect());
     }
 }

@@ -1,6 +1,7 @@
 //! Opens the producers of a file whose records are identified by line. Each producer keeps a mark of the lines that it
 //! has sent and of their mapping, so that other content is never reported as a duplicate.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
 
 use reckoner_shard::base::id::ProducerId;
@@ -8,6 +9,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::files::columns::ATTRIBUTE;
 use crate::files::input::Input;
 use crate::files::rows::options::ReadOptions;
 use crate::files::table::spool::ROW_BYTES_MAX;
@@ -159,6 +161,26 @@ impl FileLines<'_> {
 }
 
 impl OpenProducer {
+    /// Opens a producer of restated totals. It must keep the fields that split its series, and must not also send
+    /// lines, because either change would count the same usage again.
+    pub async fn of_totals(client: &Client, name: ProducerId, options: &ReadOptions) -> Result<OpenProducer, Error> {
+        let fields = options.columns.iter().chain(&options.fixed).map(|own| own.field.as_str());
+        let is_dimension = |field: &&str| ["operation", "region"].contains(field) || field.starts_with(ATTRIBUTE);
+        let dimensions = Vec::from_iter(fields.filter(is_dimension).collect::<BTreeSet<_>>()).join("\n");
+        let digest = blake3::hash(format!("totals by {dimensions}").as_bytes()).as_bytes().to_vec();
+
+        let opened = client.open_producer(&name, None, None).await?;
+        if opened.file.as_ref().is_some_and(|stored| stored.digest != digest) {
+            return Err(mismatch(format!(
+                "producer '{name}' has pushed without --restate, or has mapped other fields among operation, region \
+                 and the attributes, so this export would be counted in addition; nothing was sent. Use the earlier \
+                 options, or a new --producer name if this is different usage"
+            )));
+        }
+        let mark = opened.file.is_none().then(|| FileMark { lines: 1, digest: digest.into() });
+        Ok(OpenProducer { name, epoch: opened.epoch, mark, grown: None })
+    }
+
     /// Call it before the first line is sent: a push that breaks off must go on with the same file or not at all.
     pub async fn store_mark(&self, client: &Client) -> Result<(), Error> {
         if let Some(mark) = &self.mark {

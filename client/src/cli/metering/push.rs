@@ -78,7 +78,8 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let sent = match known_by {
         KnownBy::Id => sender.send(push.reader(&options)?, (outcome.producer.clone(), None), &mut outcome).await,
         KnownBy::Period => {
-            restate::send(&client, push.checked_records()?, arguments.as_of, settings, &mut outcome).await
+            let producer = OpenProducer::of_totals(&client, outcome.producer.clone(), &options).await?;
+            restate::send(&client, producer, push.checked_records()?, arguments.as_of, settings, &mut outcome).await
         }
         KnownBy::Line => {
             let passes = push.open_producers(&lines, &mut outcome).await?;

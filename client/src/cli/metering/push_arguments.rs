@@ -47,8 +47,8 @@ pub struct PushArguments {
     #[arg(long)]
     pub by_line: bool,
     /// Treat the rows as totals, which replace the totals that this producer restated earlier for the same series and
-    /// start time. Use it for a month-to-date export that you download again
-    #[arg(long, conflicts_with = "by_line")]
+    /// start time. Use it for a month-to-date export that you download again. Requires --producer
+    #[arg(long, conflicts_with = "by_line", requires = "producer")]
     pub restate: bool,
     /// Time of the export, or `now`. An older export cannot replace a newer one. Defaults to the latest start time with
     /// usage in the file

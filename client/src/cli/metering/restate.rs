@@ -2,19 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::machine::command::Verdict;
 
 use super::checked_records::{CheckedRecords, WINDOW};
+use super::file_marks::OpenProducer;
 use super::push_report::PushOutcome;
 use crate::batch::gather::BatchSettings;
 use crate::client::Client;
 use crate::error::Error;
 use crate::intake::totals::TotalList;
 
-/// Sends nothing unless every line is valid, because a total without one of its rows would be too low.
+/// Sends nothing unless every line is readable, because a total without one of its rows would be too low.
 pub(super) async fn send(
     client: &Client,
+    producer: OpenProducer,
     mut records: CheckedRecords<'_>,
     as_of: Option<Timestamp>,
     settings: BatchSettings,
@@ -32,7 +34,11 @@ pub(super) async fn send(
         return Ok(());
     }
 
-    let (verdicts, _) = list.send(client, outcome.producer.clone(), as_of, settings).await?;
+    let now = Timestamp(jiff::Timestamp::now().as_second() * SECOND);
+    let (verdicts, _) = list.send(client, outcome.producer.clone(), list.as_of(as_of, now)?, settings).await?;
+    if verdicts.iter().any(|verdict| !matches!(verdict, Verdict::Refused(_))) {
+        producer.store_mark(client).await?;
+    }
     for (line, at) in rows {
         match &verdicts[at] {
             Verdict::Accepted { late: false } => outcome.totals.accepted += 1,

@@ -69,6 +69,14 @@ pub async fn run(file: &Path, options: &ImportOptions, client: &Client, out: &Ou
         }
     }
 
+    for (customer, rows) in &mut customers {
+        for line in take_namesakes(rows) {
+            let why = "several rows of this payer have the same `name`, which must identify one opening balance; put the \
+                       invoice number in `name`, or map its column with --column name=NAME";
+            report.add(line, customer.clone(), Err(Error::invalid(why)))?;
+        }
+    }
+
     let (bar, report) =
         (out.progress(customers.values().map(Vec::len).sum::<usize>() as u64, "rows"), Mutex::new(report));
     let sends = futures::stream::iter(customers).map(|(customer, rows)| {
@@ -93,6 +101,15 @@ pub async fn run(file: &Path, options: &ImportOptions, client: &Client, out: &Ou
         out.next("fix the reported problems and run the command again; nothing is recorded twice");
     }
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
+}
+
+/// Removes the opening balances that share a payer and a name, and returns their lines. Otherwise a second invoice of
+/// the same amount would pass for a repetition of the first.
+fn take_namesakes(rows: &mut Vec<(u64, Row)>) -> Vec<u64> {
+    let key = |row: &Row| (!row.amount.is_empty()).then(|| (row.payer.clone(), row.name.clone()));
+    let mut counts = BTreeMap::<_, usize>::new();
+    rows.iter().filter_map(|(_, row)| key(row)).for_each(|key| *counts.entry(key).or_default() += 1);
+    rows.extract_if(.., |(_, row)| key(row).is_some_and(|key| counts[&key] > 1)).map(|(line, _)| line).collect()
 }
 
 impl ImportReport {

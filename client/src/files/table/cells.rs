@@ -6,6 +6,9 @@ use csv::StringRecord;
 const ERRORS: &str = "#N/A #REF! #VALUE! #DIV/0! #NAME? #NUM! #NULL! #SPILL! #CALC! #ERROR! #DATA! #NV #BEZUG! #WERT! \
                       #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #¡REF! #¡VALOR! #¡DIV/0! #N/B #WAARDE!";
 
+/// Stands for a workbook's formula that has no saved result.
+pub(super) const UNSAVED_FORMULA: &str = "#UNSAVED!";
+
 /// A cell without the white space around it. A missing cell is empty.
 #[inline(always)]
 pub fn cell(row: &StringRecord, at: usize) -> &str {
@@ -41,6 +44,11 @@ pub fn check_intact(field: &str, cell: &str, is_number: bool) -> Result<(), Stri
         return Err(format!(
             "'{cell:.40}' was shortened by a spreadsheet to scientific notation, so digits of `{field}` are lost; \
              format the column as text or as a number without an exponent, and export the data again"
+        ));
+    }
+    if cell == UNSAVED_FORMULA {
+        return Err(format!(
+            "{field}: the formula has no saved result; open the workbook in a spreadsheet program and save it"
         ));
     }
     let is_overflow = || cell.len() >= 4 && cell.bytes().all(|byte| byte == b'#');

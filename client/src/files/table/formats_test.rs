@@ -104,6 +104,8 @@ fn a_workbook_keeps_the_types_of_its_cells() {
         row(&a, &text_cell("1.200"), day),
         row(&a, r#"<c t="e"><v>#N/A</v></c>"#, day),
         row(&number("1.2345678901234568E+17"), &number("1"), day),
+        row(&a, "<c><f>2*3</f><v/></c>", day),
+        row(&a, "<c><f>2*3</f><v>6</v></c>", &format!(r#"{day}<c t="str"><f>""</f><v></v></c>"#)),
     ];
     let bytes = workbook(&[("Usage", &rows.concat()), ("Old", &rows[1])]);
     let berlin = TableOptions { zone: zone_named("Europe/Berlin").ok(), ..TableOptions::default() };
@@ -114,6 +116,7 @@ fn a_workbook_keeps_the_types_of_its_cells() {
     {
         assert!(found.starts_with(start), "{found}");
     }
+    assert!(found[5].starts_with("line 9: quantity: the formula has no saved result") && found[6].starts_with("a 6 "));
     let german = read(&bytes, &ReadOptions { decimal_comma: true, ..ReadOptions::default() }).unwrap();
     assert!(
         german[0].contains(" 1.234 ") && german[1].contains("--zone") && german[2].contains(" 1200 "),

@@ -6,6 +6,7 @@ use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xls
 use reckoner_shard::base::money::without_exponent;
 use zip::ZipArchive;
 
+use super::cells::UNSAVED_FORMULA;
 use super::source::{Source, SourceReader};
 use super::spool::{CsvSpool, ROW_BYTES_MAX, check_expansion};
 
@@ -87,7 +88,17 @@ fn has_data(workbook: &mut Workbook, sheet: &str) -> Result<bool, String> {
     Ok(false)
 }
 
+/// The positions of formulas that were saved without a result, in order. Libraries write such workbooks.
+fn unsaved_formulas(workbook: &mut Workbook, sheet: &str) -> Result<Vec<(u32, u32)>, String> {
+    let (mut cells, mut positions) = (workbook.worksheet_cells_reader(sheet).map_err(not_a_workbook)?, Vec::new());
+    while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(not_a_workbook)? {
+        positions.extend((cell.formula.is_some() && cell.value == DataRef::Empty).then_some(cell.pos));
+    }
+    Ok(positions)
+}
+
 fn convert(source: &Source, workbook: &mut Workbook, sheet: &str) -> Result<Source, String> {
+    let unsaved = unsaved_formulas(workbook, sheet)?;
     let mut cells = workbook.worksheet_cells_reader(sheet).map_err(not_a_workbook)?;
     let format_of = |style: &calamine::Style| style.number_format.as_ref().map(|own| own.format_code.contains(':'));
     let shows_time: Vec<bool> = cells.styles().iter().map(|style| format_of(style).unwrap_or(false)).collect();
@@ -100,7 +111,7 @@ fn convert(source: &Source, workbook: &mut Workbook, sheet: &str) -> Result<Sour
                 "the cells of sheet '{sheet}' are out of order or out of range; save the workbook again"
             ));
         }
-        if *cell.get_value() == DataRef::Empty {
+        if *cell.get_value() == DataRef::Empty && unsaved.binary_search(&position).is_err() {
             continue;
         }
         (std::mem::replace(&mut current, row)..row).try_for_each(|_| csv.end_row())?;
@@ -113,7 +124,7 @@ fn convert(source: &Source, workbook: &mut Workbook, sheet: &str) -> Result<Sour
             DataRef::Bool(value) => csv.text(column, if *value { "TRUE" } else { "FALSE" }),
             DataRef::DateTime(time) => csv.text(column, &time_of(time, shows_time.get(style) == Some(&true))),
             DataRef::Error(error) => csv.text(column, &error.to_string()),
-            DataRef::Empty => Ok(()),
+            DataRef::Empty => csv.text(column, UNSAVED_FORMULA),
         }?;
     }
     csv.end_row()?;

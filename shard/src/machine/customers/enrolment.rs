@@ -114,6 +114,7 @@ impl State {
             if let Some(number) = is_member.then(|| live.data.roots.number_of(&name)).flatten() {
                 let known = &live.data.roots[number];
                 if is_start_implied {
+                    check_not_ending(known)?;
                     (new.first, new.day) = (known.first(), start_day(known).unwrap_or(1));
                 }
                 check_same(known, &new, self.machine)?;
@@ -167,6 +168,18 @@ fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment,
         newest: NONE,
         extras: None,
     }
+}
+
+/// A sign-up that would start today is not a repetition if the customer has left: nothing would bill its return.
+fn check_not_ending(known: &Root) -> Result<(), Refusal> {
+    let Some(day) = known.own_hierarchy().and_then(|own| own.ends_on) else { return Ok(()) };
+    let detail = format!(
+        "customer '{}' already exists and has the end date {}; withdraw that date before the final bill, or sign the \
+         customer up under a new id",
+        known.name(),
+        day.date()
+    );
+    Err(Refusal::new(Reason::VersionConflict, detail))
 }
 
 /// The day of the month on which a customer's first contract starts, if that is a standard contract.

@@ -1,7 +1,7 @@
 //! Counts restated totals: a record replaces the total that its producer last stated for the same series and period.
 
 use super::ingest::SegmentCounter;
-use super::record::{Record, RecordName, check_kind};
+use super::record::{Record, RecordName};
 use crate::base::money::print_scaled;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -38,7 +38,8 @@ impl SegmentCounter<'_> {
         let (meter, customer) = (&data.meters[usize::from(owner.meter)], owner.root(data));
         check_meter(meter)?;
         let total = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
-        check_kind(meter, add(0, total, meter.ceiling)?, false)?;
+        // A negative total is a credit. Like any correction, it cannot take the counter below zero.
+        add(0, total, meter.ceiling)?;
 
         // A forgotten total would be counted again in full.
         let root = &data.roots[customer];

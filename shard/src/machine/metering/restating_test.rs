@@ -41,7 +41,10 @@ fn a_newer_export_replaces_an_older_one_but_not_the_reverse() {
 
     // At the same time, only a higher total is newer. Another producer has totals of its own.
     assert_eq!(restate(shard, BYTES, "09-04", &[("09-04", 350), ("09-03", 499)]), "1 accepted, 1 VERSION_CONFLICT");
-    assert_eq!(restate(shard, BYTES, "09-05", &[("09-03", 0), ("09-04", -1)]), "1 accepted, 1 NEGATIVE_QUANTITY");
+    assert_eq!(
+        restate(shard, BYTES, "09-05", &[("09-03", 0), ("09-04", -1_001)]),
+        "1 accepted, 1 CORRECTION_TOO_LARGE"
+    );
     assert_eq!(restate(shard, ("q", "bytes"), "09-01", &[("09-01", 7)]), "1 accepted");
     assert_eq!(september(shard), 1_000 + 350 + 7);
 }

@@ -47,7 +47,7 @@ impl ReadError {
             if let Some(finding) = split_number(source, &span) {
                 return finding;
             }
-            let message = self.message.replace('`', "'");
+            let message = self.message.replace('`', "'").replacen("unknown variant", "unknown value", 1);
             let finding = Finding::error(source, Some(span), message);
             return match SpellChecker::default().nearest(&word, known.iter().map(String::as_str)) {
                 Some(near) => finding.with_help(format!("did you mean '{near}'?")),
@@ -86,6 +86,26 @@ impl de::Error for ReadError {
     fn custom<T: fmt::Display>(message: T) -> Self {
         ReadError { message: message.to_string(), span: None }
     }
+
+    /// Serde's own message names Rust types.
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let expected = expected.to_string();
+        let expected = match expected.as_str() {
+            "a sequence" => "a list",
+            "a string" => "a single value",
+            name if name.starts_with("enum ") => "a single value",
+            name if name.starts_with("struct ") || name == "a map" => "keys with values",
+            plain => plain,
+        };
+        let found = match found {
+            Unexpected::Str(text) => format!("'{text:.40}'"),
+            Unexpected::Seq => "a list".to_owned(),
+            Unexpected::Map => "keys with values".to_owned(),
+            Unexpected::Unit => "no value".to_owned(),
+            other => other.to_string(),
+        };
+        Self::custom(format!("expected {expected}, but found {found}"))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -100,8 +120,8 @@ impl<'n> Reader<'n> {
                 return de::Error::custom("the value is missing; add a value, or remove the key");
             }
             Kind::Plain(text) | Kind::Quoted(text) => Unexpected::Str(text),
-            Kind::List(_) => Unexpected::Other("a list"),
-            Kind::Map(_) => Unexpected::Other("a map"),
+            Kind::List(_) => Unexpected::Seq,
+            Kind::Map(_) => Unexpected::Map,
         };
         de::Error::invalid_type(unexpected, expected)
     }
@@ -420,16 +440,16 @@ mod tests {
         check("rate: 1\n", "error: missing field 'id'\n --> p.yaml:1:1\n  |\n1 | rate: 1\n  | ^^^^\n");
         check(
             "id: a\nmodel: volum\n",
-            "error: unknown variant 'volum', expected 'per_unit' or 'volume'\n --> p.yaml:2:8\n  |\n\
+            "error: unknown value 'volum', expected 'per_unit' or 'volume'\n --> p.yaml:2:8\n  |\n\
              2 | model: volum\n  |        ^^^^^\n = help: did you mean 'volume'?\n",
         );
         check(
             "[a, 1]\n",
-            "error: invalid type: a list, expected struct Price\n --> p.yaml:1:1\n  |\n1 | [a, 1]\n  | ^\n",
+            "error: expected keys with values, but found a list\n --> p.yaml:1:1\n  |\n1 | [a, 1]\n  | ^\n",
         );
         check(
             "id: [a]\n",
-            "error: invalid type: a list, expected a string\n --> p.yaml:1:5\n  |\n1 | id: [a]\n  |     ^\n",
+            "error: expected a single value, but found a list\n --> p.yaml:1:5\n  |\n1 | id: [a]\n  |     ^\n",
         );
     }
 }

@@ -27,6 +27,7 @@ const REFUSED_MAX: usize = 10_000;
 
 /// Arguments of `accounts import`.
 #[derive(Args, Clone, Debug)]
+#[command(mut_arg("zone", |zone| zone.hide(true)))]
 pub struct CustomerImportArguments {
     /// CSV, .xlsx, Parquet or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`,
     /// `contract`, `catalogue` and the fields of a profile. Pass `-` to read standard input

@@ -18,7 +18,7 @@ use crate::intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 
 const RECORDS_SHOWN: usize = 10;
 
-/// What `usage push --dry-run -o json` prints.
+/// The JSON output of `usage push --dry-run`.
 #[derive(Serialize)]
 struct DryRunReport {
     file: String,

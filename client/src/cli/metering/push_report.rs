@@ -16,7 +16,7 @@ use crate::cli::output::Out;
 use crate::error::Error;
 use crate::intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 
-/// What `usage push -o json` prints.
+/// The JSON output of `usage push`.
 #[derive(Serialize)]
 struct PushReport {
     file: String,
@@ -44,7 +44,7 @@ struct PushReport {
     stopped: Option<String>,
 }
 
-/// What a push has done so far.
+/// The progress of a push.
 pub(super) struct PushOutcome {
     pub producer: ProducerId,
     pub known_by: KnownBy,
@@ -123,7 +123,7 @@ impl PushOutcome {
         Exit::Ok
     }
 
-    /// What can be done with the file now so that each record counts once.
+    /// The next step that makes each record of the file count once.
     fn advice(&self, broken: Option<&Error>) -> Option<&'static str> {
         if self.is_withheld {
             return Some("nothing was sent; fix the reported lines and push the file again");

@@ -27,7 +27,7 @@ use crate::files::written::RecordTexts;
 use crate::intake::calendars::Calendars;
 use crate::intake::text_value::MaybeText;
 
-/// What a push learns of lines while it goes on.
+/// The problems and pending lines of a running push.
 struct LineEvent {
     problems: Problems,
     /// Lines of records that have no verdict yet, by id.

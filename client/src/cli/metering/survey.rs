@@ -38,7 +38,7 @@ pub struct Survey {
     /// Reading stopped at a last line that may still be being written.
     pub is_cut_off: bool,
     pub has_unterminated_record: bool,
-    /// What was skipped.
+    /// Notes on the skipped parts of the file.
     pub notes: Vec<String>,
 }
 

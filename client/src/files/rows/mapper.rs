@@ -9,7 +9,7 @@ use crate::files::table::numbers::DecimalMark;
 use crate::files::table::times::TimeReader;
 use crate::files::written::RecordTexts;
 
-/// What a row holds for one mapping.
+/// The result of applying one mapping to a row.
 #[derive(Debug)]
 pub enum RowOutcome<T> {
     Record(T),

@@ -98,7 +98,7 @@ fn number(text: &str) -> Option<i16> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-/// What a cell says.
+/// The date or time in a cell.
 enum Moment {
     Day(Date),
     /// A time of day without a zone.

@@ -1,48 +1,14 @@
 // Price lists by version, and a change of documents: nothing is applied before its effect on real usage has been seen.
 import { useState } from "preact/hooks";
-import { parseAllDocuments } from "yaml";
-import { call, may, Problem, type Schemas } from "../api";
-import { changed, link, type Query, useAction, useLoad } from "../hooks";
-import {
-  change,
-  count,
-  cycleOr,
-  descending,
-  exact,
-  groups,
-  money,
-  monthAfter,
-  monthName,
-  number,
-  signed,
-  sum,
-  thisMonth,
-} from "../numbers";
-import { EffectReport } from "../report";
-import {
-  Card,
-  Code,
-  Failure,
-  Field,
-  Figures,
-  Form,
-  Input,
-  Loaded,
-  Notice,
-  Opener,
-  Page,
-  Select,
-  sentence,
-  Table,
-  yamlOf,
-} from "../ui";
+import { call, may, Problem } from "../api";
+import { Changes } from "../forms/changes";
+import { DocumentForm } from "../forms/document-form";
+import { changed, link, type Query, useLoad } from "../hooks";
+import { cycleOr, monthAfter, monthName, number, thisMonth } from "../numbers";
+import { Card, Code, Field, Input, Loaded, Page, Select, Table, yamlOf } from "../ui";
 
 /** A document has the fields that `reckoner schema` prints. */
 type Document = Record<string, any>;
-
-/** Customers that are priced before somebody asks for more. */
-const CUSTOMERS_AT_ONCE = 2000;
-const PAGE = 100;
 
 /** Letters of a draft that is kept: a tab stores a few million. */
 const DRAFT_MAX = 200_000;
@@ -233,36 +199,6 @@ function Price({ of, pools = [] }: { of: Document; pools?: Document[] }) {
   );
 }
 
-/** Each value of a document by its path; an item of a list goes by its id where it has one. */
-function leaves(value: any, path = ""): [string, string][] {
-  if (value === null || typeof value !== "object") return [[path, String(value)]];
-  const key = (name: string, own: any) =>
-    !Array.isArray(value)
-      ? `${path && `${path}.`}${name}`
-      : `${path}[${own?.id ?? (own?.kind === "Plan" ? `${own.name} ${own.effective.slice(0, 10)}` : name)}]`;
-  return Object.entries(value).flatMap(([name, own]) => leaves(own, key(name, own)));
-}
-
-function Changes({ before, after }: { before: Document; after: Document }) {
-  const [old, now] = [before, after].map((own) => new Map(leaves(own)));
-  const paths = [...new Set([...now.keys(), ...old.keys()])].filter((path) => old.get(path) !== now.get(path));
-  const value = (side: Map<string, string>) => (path: string) =>
-    side.get(path)?.slice(0, 80) ?? <span class="quiet">none</span>;
-  return (
-    <Table
-      label="Changed fields"
-      rows={paths}
-      least={12}
-      empty="No fields changed."
-      columns={[
-        { name: "Field", as: "prose", cell: (path) => <code>{path}</code> },
-        { name: "Before", as: "prose", cell: value(old) },
-        { name: "After", as: "prose strong", cell: value(now) },
-      ]}
-    />
-  );
-}
-
 /** The newest version of a price list or a contract. Plans stay as they are where a price list leaves them out. */
 async function current({ catalogue: name, customer }: Query): Promise<Document | undefined> {
   if (customer) {
@@ -305,8 +241,6 @@ function successor(before: Document): Document {
   return { ...before, effective, clauses, starts: before.starts ?? before.effective };
 }
 
-type Effect = { text: string; cycle: string; rows: Schemas["EffectRow"][]; next: string };
-
 function Editor({ before, cycle }: { before?: Document; cycle: string }) {
   // A draft outlives a look at another page, until the document that it began with changes.
   const first = before ? `${yamlOf(successor(before))}\n` : "";
@@ -319,196 +253,26 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
     if (Math.max(draft.length, first.length) < DRAFT_MAX) sessionStorage.setItem(key, JSON.stringify([first, draft]));
     else sessionStorage.removeItem(key);
   };
-  const [priced, setPriced] = useState(0);
-  const effect = useAction(async (earlier?: Effect): Promise<Effect> => {
-    if (!text.trim()) throw new Problem("the editor is empty; enter a document or upload a file");
-    let [rows, after] = [earlier?.rows ?? [], earlier?.next ?? ""];
-    for (let pages = 0; pages < CUSTOMERS_AT_ONCE / PAGE; pages++) {
-      setPriced(rows.length);
-      const page = await call("Documents.Effect", { cycle, page_size: PAGE, page_token: after }, text);
-      rows = rows.concat(page.rows);
-      if (!(after = page.next_page_token)) break;
-    }
-    return { text, cycle, rows, next: after };
-  });
-  const seen = effect.value?.text === text && effect.value.cycle === cycle ? effect.value : undefined;
   const choose = async (files: FileList | null) =>
     edit((await Promise.all([...(files ?? [])].map((file) => file.text()))).join("\n---\n"));
-  const months = [0, -1, -2, -3].map((step) => monthAfter(thisMonth(), step));
-  return (
-    <div class="columns">
-      <Card>
-        <div class="stack">
-          <Field label="Documents (YAML or JSON)">
-            <textarea
-              rows={22}
-              spellcheck={false}
-              wrap="off"
-              value={text}
-              onInput={(event) => edit(event.currentTarget.value)}
-            />
-          </Field>
-          <Field label="Or upload files">
-            <input
-              type="file"
-              multiple
-              accept=".yaml,.yml,.json"
-              onChange={(event) => choose(event.currentTarget.files)}
-            />
-          </Field>
-          <div class="filters">
-            <Select
-              label="Use usage from"
-              name="cycle"
-              value={cycle}
-              of={[...new Set([...months, cycle])].map((own) => [own, monthName(own)])}
-            />
-            <button class={seen ? "" : "primary"} aria-busy={effect.isBusy} onClick={() => effect.run()}>
-              Preview effect
-            </button>
-          </div>
-        </div>
-      </Card>
-      <div class="stack">
-        <Failure of={effect.problem} />
-        {effect.isBusy && <Notice tone="quiet">{count(priced, "payer")} priced so far…</Notice>}
-        {seen ? (
-          <EffectOf effect={seen} before={before} onMore={() => effect.run(seen)} />
-        ) : (
-          !effect.isBusy &&
-          !effect.problem && (
-            <Card>
-              <p class="quiet empty">The effect on each customer will appear here.</p>
-            </Card>
-          )
-        )}
-      </div>
-    </div>
-  );
-}
-
-function EffectOf({
-  effect: { text, cycle, rows, next },
-  before,
-  onMore,
-}: {
-  effect: Effect;
-  before?: Document;
-  onMore(): void;
-}) {
-  const documents = parseAllDocuments(text, { schema: "failsafe" }).map((own) => own.toJS() as Document);
-  const after =
-    before &&
-    documents.find(
-      (own) => own?.kind === before.kind && (own.customer ?? own.name) === (before.customer ?? before.name),
-    );
-  const having = (sign: number) =>
-    rows.filter((row) => !row.problem && Math.sign(Number(row.difference)) === sign).length;
-  const size = (row: Schemas["EffectRow"]) => row.difference.replace("-", "");
-  const failed = rows.filter((row) => row.problem);
-
-  // Those who would pay more come first: they are the ones who will call.
-  const shown = rows.filter((row) => exact(row.difference) !== 0n);
-  shown.sort(
-    (one, other) =>
-      Math.sign(Number(other.difference)) - Math.sign(Number(one.difference)) || descending(size(one), size(other)),
-  );
-  const sums = groups(rows, (row) => row.currency).map(([currency, own]) => {
-    const [was, is, difference] = (["before", "after", "difference"] as const).map((field) =>
-      sum(own.map((row) => row[field])),
-    );
-    return [
-      `${monthName(cycle, false)} would change by`,
-      `${currency}\u00a0${signed(difference, currency)}`,
-      change(was, is),
-    ] as [string, string, string];
-  });
-  const apply = async () => {
-    const { job, state } = await call("Documents.ApplyText", {}, text);
-    return (
-      <Notice tone="good">
-        {state === "done" ? "The documents were applied" : "The documents are being applied"}:{" "}
-        <a href={link(["jobs"], { job })}>view job</a>.
-      </Notice>
-    );
+  const propose = async () => {
+    if (!text.trim()) throw new Problem("the editor is empty; enter a document or upload a file");
+    return { text, before };
   };
-  const actions = (
-    <Opener label="Apply…" title="Apply documents" tone="primary">
-      <Form submit="Apply" action={apply}>
-        <p>
-          Each document takes effect on its <code>effective</code> date. Issued bills do not change.
-        </p>
-      </Form>
-    </Opener>
-  );
   return (
-    <>
-      {next && <EffectReport cycle={cycle} text={text} />}
-      <Figures
-        of={[
-          ...sums,
-          [
-            "Payers paying more",
-            number(having(1)),
-            `${number(having(-1))} paying less, ${number(having(0))} unchanged`,
-          ],
-        ]}
-      />
-      {next && (
-        <Notice tone="quiet">
-          These figures and the list below cover customers up to {next}. <button onClick={onMore}>Load more</button>
-        </Notice>
-      )}
-      {failed.length > 0 && (
-        <Notice tone="bad">
-          {count(failed.length, "customer")} could not be priced. {failed[0].customer}: {sentence(failed[0].problem)}
-        </Notice>
-      )}
-      {documents.some((own) => own?.kind === "Plan" && (own.for ?? "new") === "new") && (
-        <Notice tone="warn">
-          A new plan version applies to existing subscribers only if it sets <code>for: all</code> or{" "}
-          <code>for: renewal</code>.
-        </Notice>
-      )}
-      {after && (
-        <Card title="Document changes">
-          <Changes before={before} after={after} />
-        </Card>
-      )}
-      <Card title="Affected payers" actions={actions}>
-        <Table
-          label="Effect by payer"
-          rows={shown}
-          least={12}
-          empty={
-            rows.length
-              ? "No payer's total would change."
-              : `The documents do not apply to any customer with a billing cycle in ${monthName(cycle)}.`
-          }
-          columns={[
-            {
-              name: "Payer",
-              cell: (row) => (
-                <a href={link(["customers", row.customer])} target="_blank">
-                  {row.payer}
-                </a>
-              ),
-            },
-            { name: "Current", as: "number wide", cell: (row) => money(row.before, row.currency) },
-            { name: "Proposed", as: "number wide", cell: (row) => money(row.after, row.currency) },
-            { name: "Difference", as: "number strong", cell: (row) => signed(row.difference, row.currency) },
-            {
-              name: "Main causes",
-              as: "prose quiet",
-              cell: (row) =>
-                row.because
-                  .slice(0, 2)
-                  .map((own) => own.what)
-                  .join(", "),
-            },
-          ]}
+    <DocumentForm draft={text} cycle={cycle} propose={propose}>
+      <Field label="Documents (YAML or JSON)">
+        <textarea
+          rows={22}
+          spellcheck={false}
+          wrap="off"
+          value={text}
+          onInput={(event) => edit(event.currentTarget.value)}
         />
-      </Card>
-    </>
+      </Field>
+      <Field label="Or upload files">
+        <input type="file" multiple accept=".yaml,.yml,.json" onChange={(event) => choose(event.currentTarget.files)} />
+      </Field>
+    </DocumentForm>
   );
 }

@@ -4,7 +4,7 @@ import type { components, operations } from "./openapi";
 export type Schemas = components["schemas"];
 export type Operation = keyof operations;
 type Rule = { verb: string; path: string; roles?: string[]; allCustomers?: boolean; issuesBills?: boolean };
-type Answer<K extends Operation> = operations[K]["responses"] extends {
+export type Answer<K extends Operation> = operations[K]["responses"] extends {
   "2XX": { content: { "application/json": infer T } };
 }
   ? T

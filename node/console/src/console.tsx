@@ -2,6 +2,8 @@
 import { render } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { call, may, type Operation, session } from "./api";
+import { PlanPage } from "./forms/plan";
+import { PricePage } from "./forms/price";
 import { Frame, Nowhere } from "./frame";
 import { link, type Query, useLoad, useRoute } from "./hooks";
 import { Access } from "./pages/access";
@@ -39,13 +41,11 @@ function pageOf([section, first, second]: string[], query: Query) {
     case "estimates":
       return <Estimate customer={first} cycle={second} query={query} />;
     case "prices":
-      return first !== "change" ? (
-        <Prices query={query} />
-      ) : may("Documents.Effect") ? (
-        <PriceChange query={query} />
-      ) : (
-        <Nowhere />
-      );
+      if (!first) return <Prices query={query} />;
+      if (!may("Documents.Effect")) return <Nowhere />;
+      if (first === "price") return <PricePage query={query} />;
+      if (first === "plan") return <PlanPage query={query} />;
+      return first === "change" ? <PriceChange query={query} /> : <Nowhere />;
     case "customers":
       return first ? <Customer customer={first} query={query} /> : <Customers query={query} />;
     case "usage":

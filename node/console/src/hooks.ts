@@ -37,9 +37,14 @@ export type State<T> = { value?: T; problem?: Problem };
 
 /**
  * What `load` answers, again every so many seconds while the tab is seen. An answer stays until the next is there, and
- * none outlives its `keys`.
+ * none outlives its `keys`. A change of `revision` has the same effect as `reload`.
  */
-export function useLoad<T>(load: () => Promise<T>, keys: unknown[], seconds = 0): State<T> & { reload(): void } {
+export function useLoad<T>(
+  load: () => Promise<T>,
+  keys: unknown[],
+  seconds = 0,
+  revision = 0,
+): State<T> & { reload(): void } {
   const [key, [round, setRound]] = [JSON.stringify(keys), useState(0)];
   const [state, setState] = useState<State<T> & { key?: string }>({});
   useEffect(() => {
@@ -56,7 +61,7 @@ export function useLoad<T>(load: () => Promise<T>, keys: unknown[], seconds = 0)
     const wait = () => void (timer = setTimeout(() => (document.hidden ? wait() : run()), seconds * 1000));
     run();
     return () => ((isOver = true), clearTimeout(timer));
-  }, [key, round]);
+  }, [key, round, revision]);
   return { ...(state.key === key && state), reload: () => setRound((own) => own + 1) };
 }
 

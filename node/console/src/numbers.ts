@@ -10,6 +10,9 @@ export function sum(decimals: string[]): string {
   return decimalOf(decimals.reduce((total, own) => total + exact(own), 0n));
 }
 
+/** The product of two decimals, truncated to 12 decimal places. */
+export const times = (one: string, other: string) => decimalOf((exact(one) * exact(other)) / 10n ** BigInt(SCALE));
+
 function decimalOf(value: bigint): string {
   const digits = (value < 0n ? -value : value).toString().padStart(SCALE + 1, "0");
   const fraction = digits.slice(-SCALE).replace(/0+$/, "");
@@ -26,7 +29,7 @@ export function number(decimal: string | number, decimals = 0): string {
   return whole.replace(/\B(?=(\d{3})+$)/g, "\u00a0").replace("-", "−") + (fraction && `.${fraction}`);
 }
 
-function minorUnit(currency: string): number {
+export function minorUnit(currency: string): number {
   if (!currency) return 2;
   return new Intl.NumberFormat("en", { style: "currency", currency }).resolvedOptions().maximumFractionDigits!;
 }

@@ -199,7 +199,9 @@ export function Table<T>(props: {
           <span class="quiet">
             {number(shown)} of {number(props.rows.length)}
           </span>
-          <button onClick={() => setMore(shown + 10 * ROWS_AT_ONCE)}>Show more</button>
+          <button type="button" onClick={() => setMore(shown + 10 * ROWS_AT_ONCE)}>
+            Show more
+          </button>
         </p>
       )}
     </>
@@ -281,7 +283,7 @@ export function Dialog(props: { title: string; onClose(): void; children: Childr
     <dialog ref={dialog} aria-labelledby={id} onClose={props.onClose}>
       <h2 id={id}>{props.title}</h2>
       {props.children}
-      <button class="dismiss" aria-label="Dismiss" onClick={() => dialog.current!.close()}>
+      <button type="button" class="dismiss" aria-label="Dismiss" onClick={() => dialog.current!.close()}>
         ×
       </button>
     </dialog>
@@ -355,7 +357,7 @@ export function Action(props: { label: string; tone?: string; action(): Promise<
   const action = useAction(props.action);
   return (
     <>
-      <button class={props.tone} aria-busy={action.isBusy} onClick={() => action.run()}>
+      <button type="button" class={props.tone} aria-busy={action.isBusy} onClick={() => action.run()}>
         {props.label}
       </button>
       {action.problem && (

@@ -1,4 +1,5 @@
 // What the console and a customer's own page both show of one customer: its open months, what is left, and its bills.
+import type { ComponentChildren as Children } from "preact";
 import { useState } from "preact/hooks";
 import { call, download, print, printedNumber, type Schemas } from "../api";
 import { link, useLoad } from "../hooks";
@@ -6,7 +7,7 @@ import { groups, money, monthName, number, rounded, sum } from "../numbers";
 import { Action, Bar, Card, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
 
 /** The estimates of those of some cycles that have one. */
-export function SoFar({ customer, cycles }: { customer: string; cycles: string[] }) {
+export function SoFar({ customer, cycles, revision }: { customer: string; cycles: string[]; revision?: number }) {
   const read = () =>
     Promise.all(
       cycles.map((cycle) =>
@@ -16,7 +17,7 @@ export function SoFar({ customer, cycles }: { customer: string; cycles: string[]
         ),
       ),
     );
-  const state = useLoad(read, [customer, cycles], 3);
+  const state = useLoad(read, [customer, cycles], 3, revision);
   return (
     <Loaded state={state}>
       {(bills) => (
@@ -41,9 +42,9 @@ export function SoFar({ customer, cycles }: { customer: string; cycles: string[]
 const month = (bill: Schemas["BillSummary"]) =>
   monthName(bill.cycle) + (bill.kind === "anniversary" ? "" : `, ${labelOf(bill.kind)}`);
 
-export function BillList({ customer }: { customer: string }) {
+export function BillList({ customer, revision }: { customer: string; revision?: number }) {
   const [size, setSize] = useState(24);
-  const state = useLoad(() => call("Bills.List", { customer, page_size: size }), [customer, size], 15);
+  const state = useLoad(() => call("Bills.List", { customer, page_size: size }), [customer, size], 15, revision);
   return (
     <Card title="Bills">
       <Loaded state={state}>
@@ -112,14 +113,19 @@ export function BillList({ customer }: { customer: string }) {
 }
 
 /** Plans, and what is left of allowances, credits and prepayments. */
-export function Terms({ customer }: { customer: string }) {
-  const plans = useLoad(() => call("Bills.ListSubscriptions", { customer }), [customer], 15);
-  const left = useLoad(() => call("Bills.Allowance", { customer }), [customer], 5);
+export function Terms(props: {
+  customer: string;
+  revision?: number;
+  planActions?(phases: Schemas["SubscriptionPhase"][]): Children;
+}) {
+  const { customer, revision } = props;
+  const plans = useLoad(() => call("Bills.ListSubscriptions", { customer }), [customer], 15, revision);
+  const left = useLoad(() => call("Bills.Allowance", { customer }), [customer], 5, revision);
   const shown = (kind: string, decimal: string, unit: string) =>
     kind === "credit" || kind === "prepayment" ? rounded(decimal, unit) : number(decimal);
   return (
     <div class="stack">
-      <Card title="Plans">
+      <Card title="Plans" actions={plans.value && props.planActions?.(plans.value.phases)}>
         <Loaded state={plans}>
           {({ phases }) => (
             <Table

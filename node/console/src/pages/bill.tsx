@@ -1,5 +1,6 @@
 // One bill or estimate. A line opens into why it is so; each step leads on to the price, the clause or the counter.
-import { call, newReference, download, may, print, printedNumber, Problem, type Schemas } from "../api";
+import { call, download, may, print, printedNumber, type Schemas } from "../api";
+import { CreditNoteForm } from "../forms/credit-note";
 import { changed, filter, link, type Query, useLoad } from "../hooks";
 import {
   count,
@@ -21,7 +22,6 @@ import {
   Bar,
   Card,
   Code,
-  Field,
   Figures,
   Form,
   Input,
@@ -73,7 +73,11 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
       <Action label="PDF" action={() => download("Bills.Print", { customer, number, format: "pdf" })} />
       <Action label="UBL" action={() => download("Bills.Print", { customer, number, format: "ubl" })} />
       <Action label="CSV" action={() => download("Bills.Print", { customer, number, format: "csv" })} />
-      {may("Bills.Refund") && exact(left) > 0n && <Refund bill={bill} left={left} onClose={state.reload} />}
+      {may("Bills.Refund") && exact(left) > 0n && (
+        <Opener label="Credit note…" title={`Credit note for ${printedNumber(bill)}`} onClose={state.reload}>
+          <CreditNoteForm bill={bill} left={left} />
+        </Opener>
+      )}
     </>
   );
   return (
@@ -437,53 +441,5 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
         </div>
       )}
     </Loaded>
-  );
-}
-
-/** A node cuts a refund to what is left, and an issued one never changes: so the amount is checked and shown first. */
-function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): void }) {
-  const { customer, payer, currency } = bill.detail;
-  const review = async ({ amount, reason }: Record<string, string>) => {
-    if (!/^\d+(\.\d+)?$/.test(amount))
-      throw new Problem(`'${amount}' is not a valid amount; enter a number such as 12.50`);
-    if (exact(amount) > exact(left)) throw new Problem(`you can credit at most ${money(left, currency)} on this bill`);
-
-    // A second try after a lost answer has the same reference, and so pays nothing back twice.
-    const reference = newReference();
-    const refund = async () => {
-      const [made] = (await call("Bills.Refund", { customer, number: bill.number, amount, reason, reference })).bills;
-      if (!made)
-        throw new Problem("no credit note was issued, because later bills already credited the rest of this bill");
-      const isCut = exact(made.payable) !== -exact(amount);
-      return (
-        <Notice tone={isCut ? "warn" : "good"}>
-          Credit note <a href={link(["bills", customer, made.number])}>{printedNumber(made)}</a> was issued for{" "}
-          {currency} {money(made.payable.slice(1), currency)}.{isCut && " Later bills already credited the rest."}
-        </Notice>
-      );
-    };
-    return (
-      <Form submit="Issue credit note" tone="danger" action={refund}>
-        <p>
-          {payer} will be credited{" "}
-          <strong>
-            {currency} {money(amount, currency)}
-          </strong>{" "}
-          for “{reason}”. This cannot be undone.
-        </p>
-      </Form>
-    );
-  };
-  return (
-    <Opener label="Credit note…" title={`Credit note for ${printedNumber(bill)}`} onClose={onClose}>
-      <Form submit="Review" action={review}>
-        <Field label={`Amount in ${currency}, including tax (at most ${money(left, currency)})`}>
-          <input name="amount" inputMode="decimal" required />
-        </Field>
-        <Field label="Reason (visible to the payer)">
-          <input name="reason" required />
-        </Field>
-      </Form>
-    </Opener>
   );
 }

@@ -1,5 +1,9 @@
 // All customers, and one of them: its months, bills, accounts and contract.
+import { useState } from "preact/hooks";
 import { call, may } from "../api";
+import { Offers } from "../confirm";
+import { CreditForm } from "../forms/credit";
+import { SubscriptionOffers } from "../forms/subscription";
 import { changed, link, type Query, useLoad } from "../hooks";
 import { count, monthName, number } from "../numbers";
 import {
@@ -130,6 +134,9 @@ export function Customer({ customer, query }: { customer: string; query: Query }
     [customer, query.after],
     15,
   );
+  // The overview is read again after each form, so that it shows the form's effect at once.
+  const [revision, setRevision] = useState(0);
+  const refresh = () => setRevision(revision + 1);
   const [own, tab] = [state.value?.customers[0], query.tab ?? ""];
   const lead =
     own &&
@@ -141,6 +148,11 @@ export function Customer({ customer, query }: { customer: string; query: Query }
       <a class="button" href={link(["usage"], { customer })}>
         Usage
       </a>
+      {may("Amendments.GrantCredit") && (
+        <Opener label="Grant credit…" title={`Credit for ${customer}`} onClose={refresh}>
+          <CreditForm of={own} />
+        </Opener>
+      )}
       {may("Access.CreateLink") && (
         <Opener label="Customer link…" title={`Self-service link for ${customer}`}>
           <Links customer={customer} />
@@ -189,13 +201,19 @@ export function Customer({ customer, query }: { customer: string; query: Query }
                 <Pages after={query.after} next={next_page_token} />
               </Card>
             ) : (
-              <>
-                <SoFar customer={customer} cycles={own!.cycles.map((cycle) => cycle.cycle)} />
-                <div class="columns">
-                  <BillList customer={customer} />
-                  <Terms customer={customer} />
+              <Offers onClose={refresh}>
+                <SoFar customer={customer} cycles={own!.cycles.map((cycle) => cycle.cycle)} revision={revision} />
+                <div class="columns wide-first">
+                  <BillList customer={customer} revision={revision} />
+                  <Terms
+                    customer={customer}
+                    revision={revision}
+                    planActions={(phases) => (
+                      <SubscriptionOffers customer={customer} catalogue={own!.catalogue} phases={phases} />
+                    )}
+                  />
                 </div>
-              </>
+              </Offers>
             )}
           </>
         )}

@@ -42,9 +42,21 @@ export function Prices({ query }: { query: Query }) {
         />
       )}
       {may("Documents.Effect") && (
-        <a class="button primary" href={link(["prices", "change"], { catalogue: name })}>
-          Change prices…
-        </a>
+        <>
+          {name && (
+            <>
+              <a class="button primary" href={link(["prices", "price"], { catalogue: name })}>
+                Add SKU…
+              </a>
+              <a class="button" href={link(["prices", "plan"], { catalogue: name })}>
+                New plan…
+              </a>
+            </>
+          )}
+          <a class="button" href={link(["prices", "change"], { catalogue: name })}>
+            Edit YAML…
+          </a>
+        </>
       )}
     </>
   );
@@ -53,7 +65,12 @@ export function Prices({ query }: { query: Query }) {
       <Loaded state={list}>
         {() =>
           name ? (
-            <Catalogue name={name} version={version} query={query} />
+            <Catalogue
+              name={name}
+              version={version}
+              query={query}
+              canEdit={may("Documents.Effect") && version === versions[0]?.version!.version}
+            />
           ) : (
             <Card>
               <p class="quiet empty">
@@ -67,7 +84,17 @@ export function Prices({ query }: { query: Query }) {
   );
 }
 
-function Catalogue({ name, version, query }: { name: string; version: number; query: Query }) {
+function Catalogue({
+  name,
+  version,
+  query,
+  canEdit,
+}: {
+  name: string;
+  version: number;
+  query: Query;
+  canEdit: boolean;
+}) {
   const state = useLoad(
     () => Promise.all([catalogue(name, version), version > 1 ? catalogue(name, version - 1) : undefined]),
     [name, version],
@@ -96,7 +123,7 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
             <Table
               label="SKUs"
               rows={found(
-                document.skus.map((own: Document) => ({
+                (document.skus ?? []).map((own: Document) => ({
                   ...own,
                   pools: document.pools?.filter((pool: Document) => pool.skus?.includes(own.id)),
                 })),
@@ -114,6 +141,18 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
                       of={document.prices?.find((own: Document) => own.id === sku.price) ?? sku}
                       pools={sku.pools}
                     />
+                  ),
+                },
+                canEdit && {
+                  name: "Action",
+                  as: "number",
+                  cell: (sku) => (
+                    <a
+                      href={link(["prices", "price"], { catalogue: name, sku: sku.id })}
+                      aria-label={`Change the price of ${sku.id}`}
+                    >
+                      Change
+                    </a>
                   ),
                 },
               ]}
@@ -142,6 +181,19 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
                           {own.per_seat && " per seat"}
                         </div>
                       )),
+                  },
+                  canEdit && {
+                    name: "Action",
+                    as: "number",
+                    cell: (plan) =>
+                      plan === document.plans.findLast((own: Document) => own.name === plan.name) && (
+                        <a
+                          href={link(["prices", "plan"], { catalogue: name, plan: plan.name })}
+                          aria-label={`Change plan ${plan.name}`}
+                        >
+                          Change
+                        </a>
+                      ),
                   },
                 ]}
               />

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 21] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -25,6 +25,8 @@ const FILES: [&str; 19] = [
     "access.proto",
     "payments.proto",
     "events.proto",
+    "receivables.proto",
+    "collection.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

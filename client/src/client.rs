@@ -11,6 +11,7 @@ mod numbers;
 mod offboarding;
 mod payments;
 mod profiles;
+mod receivables;
 mod reports;
 
 use std::sync::Arc;

@@ -37,7 +37,9 @@ use crate::drive::admin::replica_manager;
 use crate::drive::admin::upgrade;
 use crate::drive::supervisor::{self, Supervisor};
 use crate::outside::https::Outbound;
+use crate::outside::mail::smtp::Mailer;
 use crate::outside::provider::{HttpProvider, Provider};
+use crate::outside::stripe::payments::{API_URL, Stripe};
 use crate::peers::channel::connector;
 use crate::peers::check_results::AllChecks;
 use crate::peers::cluster_time::ClusterTime;
@@ -407,6 +409,12 @@ async fn try_meta(host: &Host, identity: &Identity, address: &str) -> Result<Met
 
 /// The provider that the settings name.
 fn provider_of(config: &Config) -> Result<Option<Arc<dyn Provider>>, BadSetting> {
+    if let Some(file) = &config.stripe_key_file {
+        let bad = |message| BadSetting { setting: "stripe_key_file", message };
+        let key = read_private(file).map_err(|error| bad(error.to_string()))?;
+        let (url, poll) = (config.stripe_url.as_deref().unwrap_or(API_URL), config.stripe_poll_seconds.into());
+        return Ok(Some(Arc::new(Stripe::new(url, &key, Duration::from_secs(poll)).map_err(bad)?)));
+    }
     let Some(address) = &config.payment_provider else { return Ok(None) };
     let key = config.payment_provider_key_file.as_deref().map(read_private).transpose();
     let key = key.map_err(|error| BadSetting { setting: "payment_provider_key_file", message: error.to_string() })?;
@@ -434,6 +442,7 @@ fn share(
     let resources = Resources {
         run,
         provider: provider_of(&config).map_err(StartError::Setting)?,
+        mailer: Mailer::of(&config).map_err(StartError::Setting)?,
         webhooks: Outbound::public(config.networks_of_webhooks().map_err(StartError::Setting)?),
         books_wake: Arc::default(),
         node: identity.node_id,

@@ -200,7 +200,18 @@ fn unknown_debit(other: &str) -> anyhow::Result<String> {
     let [name, iban, holder] = ["Shop", "DE02120300000000202051", "Acme"].map(String::from);
     let creditor = Creditor { name, iban: iban.clone(), bic: String::new(), id: "DE98ZZZ09999999999".into() };
     let (mandate, text) = (Some(("M-1".into(), day)), "c0-0001".into());
-    let order = BankOrder { request: None, id, amount: Money::ONE.0, day, holder, iban, mandate, text };
+    let order = BankOrder {
+        request: None,
+        id,
+        amount: Money::ONE.0,
+        day,
+        holder,
+        iban,
+        mandate,
+        text,
+        address: None,
+        amendment: Default::default(),
+    };
     Ok(pain::write("old", FileKind::Debits, "2026-10-15T00:00:00Z".parse()?, &creditor, &[order]))
 }
 

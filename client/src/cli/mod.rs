@@ -42,7 +42,8 @@ pub use admin::{access, backup, checks, cluster, nodes, shards};
 pub use customers::{accounts, catalogue, diff, documents, import, schema, subscriptions};
 pub use invoicing::{against, bill_table, bills, close, export, numbers, printed, simulate, verify};
 pub use metering::{consume, push, push_arguments, usage};
-pub use receivables::{bank, endpoints, events, instruments, journal, payer_books, payments, signals, work};
+pub use receivables::reports::ReceivablesCommand;
+pub use receivables::{bank, endpoints, events, instruments, journal, mail, payer_books, payments, signals, work};
 
 mod connect;
 pub mod output;
@@ -195,6 +196,12 @@ pub enum Command {
     /// Create SEPA files, and import and match bank statements
     #[command(subcommand)]
     Bank(bank::BankCommand),
+    /// Report open invoices, ageing and revenue over all customers
+    #[command(subcommand)]
+    Receivables(receivables::reports::ReceivablesCommand),
+    /// List and retry the emails to customers that could not be sent
+    #[command(subcommand)]
+    Mail(mail::MailCommand),
     /// List payment, webhook and billing exceptions that need manual action
     #[command(subcommand)]
     Work(work::WorkCommand),
@@ -283,6 +290,8 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Instruments(command) => instruments::run(command, globals, &out).await,
         Command::Payments(command) => payments::run(command, globals, &out).await,
         Command::Bank(command) => bank::run(command, globals, &out).await,
+        Command::Receivables(command) => receivables::reports::run(command, globals, &out).await,
+        Command::Mail(command) => mail::run(command, globals, &out).await,
         Command::Work(command) => work::run(command, globals, &out).await,
         Command::Events(command) => events::run(command, globals, &out).await,
         Command::Signals(command) => signals::run(command, globals, &out).await,

@@ -26,8 +26,9 @@ as_json! {
     Balance: currency balance overdue free reserved next_payment_on;
     Item: name kind currency amount open day due state;
     Payment: id customer payer direction route amount currency state day instrument covers class code dispute
-        reference file of account entries;
-    Instrument: name kind state iban holder mandate signed;
+        reference file of account entries disputed provider_id debit;
+    DebitDetails: street postcode town country previous_file is_other_account;
+    Instrument: name kind state iban holder mandate signed address;
     Hold: name by reason until;
     Task: kind customer payer subject detail;
     ReconcileReply: read taken_in problems held;
@@ -40,6 +41,15 @@ as_json! {
     EndpointsReply: endpoints;
     WatchesReply: watches;
     UsageWatch: name kind meter amount cycle percent;
+    AgeingReport: currencies;
+    CurrencyAgeing: currency open overdue disputed unapplied invoices overdue_invoices bands debtors;
+    AgeBand: name amount invoices;
+    Debtor: customer payer name dunning_level open overdue bands;
+    OpenInvoice: customer payer name number invoice_number kind currency amount open issued due days_overdue state;
+    RevenueReport: currencies unreadable_bills;
+    CurrencyRevenue: currency months;
+    MonthRevenue: month revenue recurring services;
+    ServiceRevenue: service revenue recurring;
 }
 
 impl Serialize for proto::Event {
@@ -51,6 +61,17 @@ impl Serialize for proto::Event {
             "data": data, "postings": postings,
         });
         event.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::FailedMail {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::FailedMail { event, customer, text, reason, attempts, retry_at_ns } = self;
+        let failure = json!({
+            "event": event, "customer": customer, "text": text, "reason": reason, "attempts": attempts,
+            "retry_at": retry_at_ns.map(Timestamp),
+        });
+        failure.serialize(serializer)
     }
 }
 

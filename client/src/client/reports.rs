@@ -58,7 +58,7 @@ impl Client {
     }
 
     /// Each request goes to the current owner of its first slot, so a slot that moves is still read exactly once.
-    fn parts<M: Message + 'static, T: Message + Default + 'static>(
+    pub(super) fn parts<M: Message + 'static, T: Message + Default + 'static>(
         &self,
         call: Call<M, T>,
         slots: Range<u16>,

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use super::table::decode::{document_text, table_text};
+use super::table::decode::{document_text, table_text, xml_text};
 use super::table::options::TableOptions;
 use super::table::source::Source;
 use crate::error::Error;
@@ -150,6 +150,12 @@ impl Input {
             let line = memchr::memchr_iter(b'\n', &error.as_bytes()[..error.utf8_error().valid_up_to()]).count() + 1;
             self.failed(&format!("line {line} is not UTF-8; save the file as UTF-8"))
         })
+    }
+
+    /// The same for an XML file, which may declare another encoding.
+    pub fn to_xml_text(&self) -> Result<String, Error> {
+        let bytes = self.source().beginning(usize::MAX).map_err(|error| self.failed(&error))?;
+        xml_text(bytes).map_err(|why| self.failed(&why))
     }
 
     /// Bytes of the text.

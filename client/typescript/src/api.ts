@@ -296,6 +296,16 @@ export interface Bill {
   invoice_number: string;
   /** The customer's profile when the bill was issued. Absent for estimates, and if the payer had no profile. */
   profile?: BillProfile;
+  /** The due date, such as `2026-10-17`. Empty if nothing is payable. */
+  due: string;
+  /**
+   * The state of payment: `paid`, `open`, `overdue`, `pending` (a payment is in progress), `disputed`,
+   * `written_off`, or `untracked` if the bill is not in the receivables ledger. Empty if nothing is payable or
+   * the bill is voided. Only calls that read issued bills set this field and `due`.
+   */
+  payment_status: string;
+  /** Decimal amount that is unpaid. Empty if the bill is not in the receivables ledger. */
+  unpaid: Decimal;
 }
 
 /** A list of bills, one for each payer and currency. */
@@ -339,6 +349,16 @@ export interface BillSummary {
    * or if the amount due is zero. Calls that take a bill's `number` also accept this one.
    */
   invoice_number: string;
+  /** The due date, such as `2026-10-17`. Empty if nothing is payable. */
+  due: string;
+  /**
+   * The state of payment: `paid`, `open`, `overdue`, `pending` (a payment is in progress), `disputed`,
+   * `written_off`, or `untracked` if the bill is not in the receivables ledger. Empty if nothing is payable or
+   * the bill is voided. Only calls that read issued bills set this field and `due`.
+   */
+  payment_status: string;
+  /** Decimal amount that is unpaid. Empty if the bill is not in the receivables ledger. */
+  unpaid: Decimal;
 }
 
 /** The bills that were issued, and the state of their billing cycle. */
@@ -1647,6 +1667,24 @@ export interface Instrument {
   mandate: string;
   /** The date on which the mandate was signed. */
   signed: string;
+  /** The account holder's address, in one line. Empty if it has none. */
+  address: string;
+}
+
+/** The details of a direct debit beyond its bank account. */
+export interface DebitDetails {
+  /** The account holder's street and house number. */
+  street: string;
+  /** The account holder's postcode. */
+  postcode: string;
+  /** The account holder's town. Empty if the mandate has no address. */
+  town: string;
+  /** The account holder's country, as an ISO 3166 code. */
+  country: string;
+  /** The name of the bank file with the previous debit under the same mandate. Empty if there is none. */
+  previous_file: string;
+  /** Whether that debit was from another bank account. */
+  is_other_account: boolean;
 }
 
 /** An incoming payment or an outgoing cash refund. */
@@ -1679,7 +1717,7 @@ export interface Payment {
   covers: Array<string>;
   /**
    * The category of a decline or return: `soft`, `hard`, `objected` (disputed by the payer), `limit` (too many
-   * attempts) or `lost` (the request never arrived).
+   * attempts), `lost` (the request never arrived) or `minimum` (below the provider's minimum charge).
    */
   class: string;
   /** The provider's or bank's reason code for the decline or return. */
@@ -1702,6 +1740,18 @@ export interface Payment {
   account?: Instrument;
   /** The IDs of the bank statement entries for the payment or its return. */
   entries: Array<string>;
+  /**
+   * Decimal part of a received payment that the provider has taken back for a partial dispute. Empty if there is
+   * none.
+   */
+  disputed: Decimal;
+  /** The provider's own ID, such as that of a Stripe PaymentIntent. Empty if it has none. */
+  provider_id: string;
+  /**
+   * The further details that a SEPA file needs. Returned only to the billing role, when listing the payments of
+   * one bank file or the planned payments.
+   */
+  debit?: DebitDetails;
 }
 
 /** A hold that pauses collection and dunning for a payer. */
@@ -1795,7 +1845,8 @@ export interface Task {
    * The type of exception: `reconcile`, `provider`, `bank_file`, `unclear_payment`, `contested` (disputed bill),
    * `dispute` (card dispute), `step` (manual dunning level), `terms` (missing collection policy), `payback` (cash
    * refund), `unplaced` (unmatched bank entry), `uncollected`, `statement`, `set_aside` (undelivered event),
-   * `endpoint`, `numbering` (paused invoice numbers) or `unpriced` (usage without a charge in a closed cycle).
+   * `endpoint`, `mail` (failed email), `provider_refund` (a refund without a credit note), `numbering` (paused
+   * invoice numbers) or `unpriced` (usage without a charge in a closed cycle).
    */
   kind: string;
   /** The ID of the customer, if the exception relates to one. */
@@ -1962,6 +2013,204 @@ export interface UsageWatch {
 export interface WatchesReply {
   /** The alert rules, sorted by name. */
   watches: Array<UsageWatch>;
+}
+
+/** The open invoices of one age. */
+export interface AgeBand {
+  /** The days past the due date: `current` (not overdue), `1-30`, `31-60`, `61-90` or `over 90`. */
+  name: string;
+  /** Decimal total that is unpaid. */
+  amount: Decimal;
+  /** The number of invoices. */
+  invoices: Int64;
+}
+
+/** One payer's open invoices in one currency. */
+export interface Debtor {
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The ID of the payer. */
+  payer: string;
+  /** The name in the customer's profile. Empty if it has none. */
+  name: string;
+  /** The dunning level: `clear`, or a level from the collection policy. */
+  dunning_level: string;
+  /** Decimal total that is unpaid. */
+  open: Decimal;
+  /** Decimal part of `open` that is past its due date and not disputed. */
+  overdue: Decimal;
+  /** Decimal amounts for the five age bands, youngest first. */
+  bands: Array<Decimal>;
+}
+
+/** The receivables in one currency. */
+export interface CurrencyAgeing {
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal total that is unpaid. */
+  open: Decimal;
+  /** Decimal part of `open` that is past its due date and not disputed. */
+  overdue: Decimal;
+  /** Decimal part of `open` that is disputed. */
+  disputed: Decimal;
+  /**
+   * Decimal total of payments and credits that are not applied to an invoice. The balance of `Assets:Receivable`
+   * in the journal is `open` minus this amount.
+   */
+  unapplied: Decimal;
+  /** The number of open invoices. */
+  invoices: Int64;
+  /** The number of open invoices that are past their due date and not disputed. */
+  overdue_invoices: Int64;
+  /** The five age bands, youngest first. Their amounts add up to `open`. */
+  bands: Array<AgeBand>;
+  /** The payers with the highest overdue amounts, and then those with the highest open amounts. */
+  debtors: Array<Debtor>;
+}
+
+/** The open invoices of all payers, by how long they are overdue. */
+export interface AgeingReport {
+  /** The totals for each currency, sorted by currency. */
+  currencies: Array<CurrencyAgeing>;
+}
+
+/** An invoice, or another ledger item, that is not fully paid. */
+export interface OpenInvoice {
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The ID of the payer. */
+  payer: string;
+  /** The name in the customer's profile. Empty if it has none. */
+  name: string;
+  /** The bill number, or the name of another ledger item. */
+  number: string;
+  /** The number from the issuer's series, such as `2026-0413`. Empty if the bill has none. */
+  invoice_number: string;
+  /**
+   * The type of ledger item: `bill`, `opening` (migrated from another system) or `payback` (a cash refund that no
+   * credit covers).
+   */
+  kind: string;
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal original amount. */
+  amount: Decimal;
+  /** Decimal amount that is unpaid. */
+  open: Decimal;
+  /** The date on which the item was posted. */
+  issued: string;
+  /** The due date. */
+  due: string;
+  /** The number of days past the due date. 0 if the due date has not passed. */
+  days_overdue: number;
+  /** The state: `open`, `overdue` or `disputed`. */
+  state: string;
+}
+
+/** A page of open invoices. */
+export interface ListOpenInvoicesReply {
+  /** The invoices, sorted by due date, then by customer, payer and bill. */
+  invoices: Array<OpenInvoice>;
+  /** The token for requesting the next page. Empty on the last page. */
+  next_page_token: string;
+  /** The number of matching invoices on all pages. */
+  total: Int64;
+}
+
+/** One service's revenue in one month. */
+export interface ServiceRevenue {
+  /** The service. Empty for amounts that belong to no service. */
+  service: string;
+  /** Decimal revenue. */
+  revenue: Decimal;
+  /** Decimal monthly recurring revenue. */
+  recurring: Decimal;
+}
+
+/** The revenue of one month. */
+export interface MonthRevenue {
+  /** The month, such as `2026-09`. */
+  month: string;
+  /** Decimal total of the bills and credit notes for this month's billing cycle, after discounts and credits. */
+  revenue: Decimal;
+  /**
+   * Decimal monthly recurring revenue: the billed subscription fees, spread evenly over the months that they pay
+   * for.
+   */
+  recurring: Decimal;
+  /** The amounts by service, sorted by service. They add up to the month's amounts. */
+  services: Array<ServiceRevenue>;
+}
+
+/** The revenue in one currency. */
+export interface CurrencyRevenue {
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** The months from the first one that has an amount, oldest first and without gaps. */
+  months: Array<MonthRevenue>;
+}
+
+/** Billed revenue by month and service. It excludes tax, and a prepayment counts when it is used. */
+export interface RevenueReport {
+  /** The revenue in each currency, sorted by currency. */
+  currencies: Array<CurrencyRevenue>;
+  /** The number of bills that cannot be read. They are missing from all amounts. */
+  unreadable_bills: Int64;
+}
+
+/** The ways in which a cluster takes payments and contacts customers. */
+export interface CollectionSettings {
+  /** Whether a payment provider is configured, so that cards can be charged. */
+  cards: boolean;
+  /** Whether the provider has a hosted page for saving a card and paying. */
+  checkout: boolean;
+  /** Whether an SMTP server is configured. */
+  mail: boolean;
+}
+
+/** A page at the payment provider. */
+export interface Checkout {
+  /** The checkout's ID. */
+  id: string;
+  /** The address to which to send the payer. Returned only when the checkout is created. */
+  url: string;
+  /** The state: `open` until the payer has finished, then `complete`. An unused checkout stays `open`. */
+  state: string;
+}
+
+/** An email that could not be sent. */
+export interface FailedMail {
+  /** The ID of the event that the email is about, such as `evt_2273_1_4`. */
+  event: string;
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The event in one sentence. */
+  text: string;
+  /** Why the last attempt failed. */
+  reason: string;
+  /** The number of attempts so far. */
+  attempts: number;
+  /** The time of the next attempt. Absent if the email is no longer retried automatically. */
+  retry_at?: Instant;
+}
+
+/** A page of failed emails. */
+export interface ListFailedMailReply {
+  /** The emails on this page. */
+  failures: Array<FailedMail>;
+  /** The token for requesting the next page. Empty on the last page. */
+  next_page_token: string;
+  /**
+   * Why the SMTP server currently accepts no email at all. Those emails wait, and are not listed. Empty if it
+   * works.
+   */
+  server_problem: string;
+}
+
+/** The result of retrying or dismissing an email. */
+export interface MailReply {
+  /** The outcome: `changed`, or `same` if nothing needed to change. */
+  verdict: string;
 }
 
 /** Every call of /v1 that has one JSON response. */
@@ -3432,5 +3681,130 @@ export class Api {
   /** Lists a customer's alert rules. Roles: reader, billing, auditor. */
   async eventsListWatches(customer: string | number): Promise<WatchesReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/watches` });
+  }
+
+  /**
+   * Sums up the open invoices of all payers by how long they are overdue. Only invoices in the receivables ledger
+   * count, so the catalogue needs a collection policy. Roles: reader, billing, auditor.
+   */
+  async receivablesAgeing(options: {
+    /** The number of payers to list for each currency, up to 1,000. Defaults to 10. */
+    top?: number;
+  } = {}): Promise<AgeingReport> {
+    return this.#call({ verb: "GET", path: path`/v1/receivables`, query: options });
+  }
+
+  /** Lists the open invoices of all payers, earliest due date first. Roles: reader, billing, auditor. */
+  async receivablesListOpenInvoices(options: {
+    /** Returns only invoices in this state: `overdue` or `disputed`. Defaults to all open invoices. */
+    state?: string;
+    /** Returns only invoices that are at least this many days past their due date. */
+    min_days_overdue?: number;
+    /** Returns only invoices in this currency, as an ISO 4217 code. */
+    currency?: string;
+    /** The maximum number of invoices to return, up to 10,000. Defaults to 100. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListOpenInvoicesReply> {
+    return this.#call({ verb: "GET", path: path`/v1/receivables/invoices`, query: options });
+  }
+
+  /**
+   * Returns the billed revenue of each month by service, and the monthly recurring revenue. Roles: reader,
+   * billing, auditor.
+   */
+  async receivablesRevenue(options: {
+    /** The first month, such as `2026-01`. Defaults to eleven months before `until`. */
+    from?: string;
+    /** The last month, which is included. Defaults to the current month. */
+    until?: string;
+  } = {}): Promise<RevenueReport> {
+    return this.#call({ verb: "GET", path: path`/v1/revenue`, query: options });
+  }
+
+  /**
+   * Returns the ways in which this cluster takes payments and contacts customers. Roles: reader, billing,
+   * auditor, customer.
+   */
+  async collectionGetCollectionSettings(): Promise<CollectionSettings> {
+    return this.#call({ verb: "GET", path: path`/v1/collection` });
+  }
+
+  /**
+   * Creates a page at the payment provider on which a payer saves a card, or pays its open bills and saves the
+   * card. Requires Stripe. Roles: billing, customer.
+   */
+  async collectionCreateCheckout(customer: string | number, payer: string | number, options: {
+    /**
+     * `save` only saves a card. `pay` also pays the open bills that have no payment in progress. Defaults to
+     * `save`.
+     */
+    purpose?: string;
+    /** The page to which the provider sends the payer afterwards. It must not contain a secret. */
+    return_url: string;
+    /** The currency of the bills to pay, as an ISO 4217 code. Defaults to the currency of the oldest open bill. */
+    currency?: string;
+  }): Promise<Checkout> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/payers/${payer}/checkouts`, body: options });
+  }
+
+  /**
+   * Records the card and the payment of a checkout immediately. Call it when the payer returns from the
+   * provider's page. Without this call, they are recorded when Reckoner next reads the provider's events.
+   * Idempotent. Roles: billing, customer.
+   */
+  async collectionCompleteCheckout(customer: string | number, payer: string | number, id: string | number): Promise<Checkout> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/payers/${payer}/checkouts/${id}`, body: {} });
+  }
+
+  /**
+   * Adds a direct debit mandate with the account holder's address, or changes the address of a mandate. SEPA
+   * requires the address if your bank or the payer's bank is outside the European Economic Area. Idempotent.
+   * Roles: billing.
+   */
+  async collectionPutMandate(customer: string | number, payer: string | number, name: string | number, options: {
+    /** The IBAN of the bank account. */
+    iban: string;
+    /** The name of the account holder. */
+    holder: string;
+    /** The ID of the mandate, up to 35 characters. */
+    mandate: string;
+    /** The date on which the mandate was signed, such as `2026-10-17`. */
+    signed: string;
+    /** The account holder's street and house number, up to 70 characters. */
+    street?: string;
+    /** The account holder's postcode, up to 16 characters. */
+    postcode?: string;
+    /** The account holder's town, up to 35 characters. */
+    town: string;
+    /** The account holder's country, as an ISO 3166 code such as `CH`. */
+    country: string;
+  }): Promise<PayerReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/payers/${payer}/mandates/${name}`, body: options });
+  }
+
+  /**
+   * Lists the emails that could not be sent. A page can be empty even if more pages follow. Roles: reader,
+   * billing, auditor.
+   */
+  async collectionListFailedMail(options: {
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListFailedMailReply> {
+    return this.#call({ verb: "GET", path: path`/v1/mail/failures`, query: options });
+  }
+
+  /**
+   * Sends the email for an event again, to the customer's current address. The email does not have to have
+   * failed. Roles: billing.
+   */
+  async collectionRetryMail(event: string | number): Promise<MailReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/mail/failures/${event}`, body: {} });
+  }
+
+  /** Removes an email from the list of failures without sending it. Idempotent. Roles: billing. */
+  async collectionDismissMail(event: string | number): Promise<MailReply> {
+    return this.#call({ verb: "DELETE", path: path`/v1/mail/failures/${event}` });
   }
 }

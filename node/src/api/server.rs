@@ -30,6 +30,7 @@ use super::invoicing::invoices;
 use super::invoicing::numbers;
 use super::metering::usage;
 use super::pages;
+use super::receivables::collection;
 use super::receivables::events;
 use super::receivables::payments;
 use super::reports;
@@ -165,6 +166,8 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::offboarding::service(offboarding::OffboardingService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
+        rpc::collection::service(collection::CollectionService(context.clone())),
+        rpc::receivables::service(reports::receivables::ReceivablesService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::civil::Date;
 
+use super::free_text;
 use super::span::{StatementSpan, short_hash};
 use super::values::{amount_text, cut, read_amount, read_day};
 use super::xml::{Document, Element};
@@ -49,6 +50,18 @@ pub struct StatementEntry {
     pub party: String,
     /// The remittance texts and structured references, at most 500 bytes.
     pub text: String,
+    /// The same text without the line breaks that a bank may have put inside a word. See [`StatementEntry::readings`].
+    pub unbroken: Vec<String>,
+    /// The words of its texts that have the form of one of our batch ids.
+    pub batches_in_text: Vec<String>,
+}
+
+impl StatementEntry {
+    /// The entry as it is written, and then with each other reading of its text.
+    pub fn readings(&self) -> impl Iterator<Item = StatementEntry> {
+        let texts = std::iter::once(&self.text).chain(&self.unbroken);
+        texts.map(|text| StatementEntry { text: text.clone(), unbroken: Vec::new(), ..self.clone() })
+    }
 }
 
 /// Is the same in every statement that shows a booking.
@@ -158,14 +171,12 @@ impl KeyMaker<'_> {
 fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), String> {
     let account = statement.text("Acct/Id/IBAN").or(statement.text("Acct/Id/Othr/Id"));
     let account = &account.ok_or("the account is missing")?.replace(' ', "").to_ascii_uppercase();
-    let opening = balance(statement, "OPBD").or_else(|| balance(statement, "PRCD"));
-    let opening = opening.ok_or("the opening balance (OPBD or PRCD) is missing")?;
-    let closing = balance(statement, "CLBD").ok_or("the closing balance (CLBD) is missing")?;
-    let currency = statement.text("Acct/Ccy").or_else(|| opening.first("Amt")?.currency.as_deref());
+    let (opening, closing) = balances(statement);
+    let any = opening.or(closing).ok_or("there is no opening balance (OPBD or PRCD) and no closing balance (CLBD)")?;
+    let currency = statement.text("Acct/Ccy").or_else(|| any.first("Amt")?.currency.as_deref());
     let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
     let currency = currency.ok_or("the bank account has no valid currency code, such as EUR")?;
-    let closed_on = closing.text("Dt/Dt").or(closing.text("Dt/DtTm")).and_then(|day| read_day(day).ok());
-    let (opening, closing) = (signed_amount(opening, currency)?, signed_amount(closing, currency)?);
+    let closed_on = closing.and_then(|own| read_day(own.text("Dt/Dt").or(own.text("Dt/DtTm"))?).ok());
 
     // Only booked entries move the balance.
     let mut booked = statement.all("Ntry");
@@ -175,6 +186,10 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
         let sum = read_sum(entry, currency)?;
         *mornings.entry(sum.day).or_default() += sum.amount;
     }
+    // A missing balance follows from the other one. The next statement shows whether entries were missing.
+    let (change, stated): (i128, _) = (mornings.values().sum(), signed_amount(any, currency)?);
+    let opening = if opening.is_some() { stated } else { stated - change };
+    let closing = closing.map_or(Ok(opening + change), |own| signed_amount(own, currency))?;
     mornings.values_mut().fold(opening, |balance, of_day| balance + std::mem::replace(of_day, balance));
 
     let (mut keys, mut entries) = (KeyMaker { account, currency, mornings, equals: BTreeMap::new() }, Vec::new());
@@ -216,8 +231,17 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     Ok(())
 }
 
-fn balance<'a>(statement: &'a Element<'a>, code: &str) -> Option<&'a Element<'a>> {
-    statement.all("Bal").into_iter().find(|balance| balance.text("Tp/CdOrPrtry/Cd") == Some(code))
+/// The opening and the closing balance. The parts of a split statement have interim balances (ITBD) where they meet.
+fn balances<'a>(statement: &'a Element<'a>) -> (Option<&'a Element<'a>>, Option<&'a Element<'a>>) {
+    let of_type = |code| statement.all("Bal").into_iter().filter(move |own| own.text("Tp/CdOrPrtry/Cd") == Some(code));
+    let (opening, closing) = (of_type("OPBD").chain(of_type("PRCD")).next(), of_type("CLBD").next());
+    let mut interim: Vec<&Element> = of_type("ITBD").collect();
+    // By itself, an interim balance could be either.
+    if opening.is_none() && closing.is_none() && interim.len() < 2 {
+        return (None, None);
+    }
+    let closing = closing.or_else(|| interim.pop());
+    (opening.or(interim.first().copied()), closing)
 }
 
 /// Reads the amount of a balance or an entry, which must be in the account's currency.
@@ -275,10 +299,21 @@ fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Ve
     let is_transfer =
         |own: &Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
     let has_details = parts.len() >= details.len();
-    for (at, part) in parts.iter_mut().enumerate().filter(|(_, own)| own.amount > 0 && own.return_code.is_none()) {
-        if is_transfer(entry) || (has_details && details.get(at).is_some_and(|own| is_transfer(own))) {
+    let is_whole = parts.len() == 1;
+    for (at, part) in parts.iter_mut().enumerate() {
+        let is_incoming = part.amount > 0 && part.return_code.is_none();
+        if is_incoming && (is_transfer(entry) || (has_details && details.get(at).is_some_and(|own| is_transfer(own)))) {
             (part.end_to_end, part.batch) = (None, None);
+            continue;
         }
+        // Some banks have these ids only in their texts. The keys are made before this, and do not depend on it.
+        let of_entry =
+            entry.text("AddtlNtryInf").into_iter().chain(details.iter().filter_map(|own| own.text("AddtlTxInf")));
+        let texts =
+            part.unbroken.iter().map(String::as_str).chain([&*part.text]).chain(of_entry.filter(|_| is_whole).take(10));
+        let (end_to_end, batches) = free_text::ids_in(texts);
+        part.end_to_end = part.end_to_end.take().or(end_to_end.filter(|_| part.batch.is_none()));
+        part.batches_in_text = if is_whole { batches } else { Vec::new() };
     }
     Ok(parts)
 }
@@ -305,6 +340,8 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
         fee: 0,
         party: String::new(),
         text: joined(entry.text("AddtlNtryInf"), TEXT_BYTES_MAX),
+        unbroken: unbroken(entry, "AddtlNtryInf"),
+        batches_in_text: Vec::new(),
     };
     sum.fee = read_fee(entry, &sum)?;
     Ok(sum)
@@ -338,7 +375,7 @@ fn with_details(mut sum: StatementEntry, entry: &Element, details: &[&Element]) 
     // A payer's own transfer may bear the payer's batch id; its name and text must survive that.
     if let [detail] = details {
         sum.party = party(detail, &sum);
-        sum.text = remittance(detail).unwrap_or(sum.text);
+        (sum.text, sum.unbroken) = remittance(detail).unwrap_or((sum.text, sum.unbroken));
     }
     sum
 }
@@ -376,11 +413,13 @@ fn split(entry: &Element, details: &[&Element], sum: &StatementEntry) -> Result<
 }
 
 fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Result<StatementEntry, String> {
+    let (text, unbroken) = remittance(detail).unwrap_or_else(|| (sum.text.clone(), sum.unbroken.clone()));
     let mut part = StatementEntry {
         amount,
         end_to_end: usable(detail.text("Refs/EndToEndId")).map(|id| cut(id, NAME_BYTES_MAX).into()),
         return_code: return_code(detail).or_else(|| sum.return_code.clone()),
-        text: remittance(detail).unwrap_or_else(|| sum.text.clone()),
+        text,
+        unbroken,
         ..sum.clone()
     };
     part.party = party(detail, &part);
@@ -434,13 +473,22 @@ fn party(detail: &Element, part: &StatementEntry) -> String {
 }
 
 /// Joins the remittance texts. A long text is cut before the structured references are, since those name the bills.
-fn remittance(detail: &Element) -> Option<String> {
+fn remittance(detail: &Element) -> Option<(String, Vec<String>)> {
     let texts = |path| detail.all(path).into_iter().map(Element::content);
     let references = joined(texts("RmtInf/Strd/CdtrRefInf/Ref").chain(texts("RmtInf/Strd/RfrdDocInf/Nb")), 250);
     let room = TEXT_BYTES_MAX - if references.is_empty() { 0 } else { references.len() + 1 };
     let text = joined([&*joined(texts("RmtInf/Ustrd"), room), &references], TEXT_BYTES_MAX);
-    let text = if text.is_empty() { joined(detail.text("AddtlTxInf"), TEXT_BYTES_MAX) } else { text };
-    (!text.is_empty()).then_some(text)
+    let (text, path) = match text.is_empty() {
+        true => (joined(detail.text("AddtlTxInf"), TEXT_BYTES_MAX), "AddtlTxInf"),
+        false => (text, "RmtInf/Ustrd"),
+    };
+    let others = unbroken(detail, path).into_iter().map(|own| joined([&*own, &references], 2 * TEXT_BYTES_MAX));
+    (!text.is_empty()).then(|| (text, others.collect()))
+}
+
+fn unbroken(element: &Element, path: &str) -> Vec<String> {
+    let readings = free_text::unbroken(element.all(path).into_iter().map(Element::untrimmed));
+    readings.iter().map(|own| joined([own.as_str()], TEXT_BYTES_MAX)).collect()
 }
 
 /// Joins texts by single spaces, without control characters, in at most `bytes` bytes.
@@ -452,132 +500,4 @@ fn joined<'a>(texts: impl IntoIterator<Item = &'a str>, bytes: usize) -> String 
 
 fn usable(reference: Option<&str>) -> Option<&str> {
     reference.filter(|text| !text.is_empty() && !PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(xml: &str) -> Result<Vec<StatementEntry>, String> {
-        super::read(xml).map(|file| file.entries)
-    }
-
-    fn amount(name: &str, text: &str) -> String {
-        let side = if text.starts_with('-') { "DBIT" } else { "CRDT" };
-        format!("<{name} Ccy='EUR'>{}</{name}><CdtDbtInd>{side}</CdtDbtInd>", text.trim_start_matches('-'))
-    }
-
-    fn entry(sum: &str, reference: &str, rest: &str) -> String {
-        let day = "<BookgDt><Dt>2026-10-19</Dt></BookgDt>";
-        format!("<Ntry>{}<Sts>BOOK</Sts>{day}<AcctSvcrRef>{reference}</AcctSvcrRef>{rest}</Ntry>", amount("Amt", sum))
-    }
-
-    fn detail(id: &str, rest: &str) -> String {
-        format!("<NtryDtls><TxDtls><Refs><EndToEndId>{id}</EndToEndId></Refs>{rest}</TxDtls></NtryDtls>")
-    }
-
-    /// A statement that opens at zero.
-    fn file(closing: &str, entries: &str) -> String {
-        let balance =
-            |code, sum| format!("<Bal><Tp><CdOrPrtry><Cd>{code}</Cd></CdOrPrtry></Tp>{}</Bal>", amount("Amt", sum));
-        format!(
-            "<Document><BkToCstmrStmt><Stmt><Id>s</Id><Acct><Id><IBAN>DE89</IBAN></Id></Acct>{}{}{entries}</Stmt>\
-             </BkToCstmrStmt></Document>",
-            balance("PRCD", "0"),
-            balance("CLBD", closing)
-        )
-    }
-
-    fn line(entry: &StatementEntry) -> String {
-        let [id, batch, code] =
-            [&entry.end_to_end, &entry.batch, &entry.return_code].map(|id| id.as_deref().unwrap_or("-"));
-        format!("{} {id} {batch} [{code}] {}", amount_text(entry.amount), amount_text(entry.fee))
-    }
-
-    #[test]
-    fn an_entry_is_its_transactions_or_its_sum() {
-        let batch = "<NtryDtls><Btch><PmtInfId>b</PmtInfId></Btch></NtryDtls>";
-        let two = |a, b| format!("{batch}{}{}", detail("p1", &amount("Amt", a)), detail("p2", &amount("Amt", b)));
-        let code = "<RtrInf><Rsn><Cd>AM04</Cd></Rsn></RtrInf>";
-        let original = format!("<AmtDtls><InstdAmt><Amt Ccy='EUR'>120</Amt></InstdAmt></AmtDtls>{code}");
-        let transfer = "<BkTxCd><Domn><Fmly><Cd>RCDT</Cd></Fmly></Domn></BkTxCd>";
-        let charges = "<Chrgs><Amt Ccy='EUR'>3</Amt></Chrgs>";
-        let record = |is| format!("<Chrgs><Rcrd><Amt Ccy='EUR'>3</Amt><ChrgInclInd>{is}</ChrgInclInd></Rcrd></Chrgs>");
-        let returned = |sum, rest| detail("p", &(amount("Amt", sum) + code + rest));
-        for (sum, rest, expected) in [
-            ("200", batch.into(), "200.00 - b [-] 0.00"),
-            ("200", two("120", "80"), "120.00 p1 - [-] 0.00, 80.00 p2 - [-] 0.00"),
-            ("40", two("120", "-80"), "120.00 p1 - [-] 0.00, -80.00 p2 - [-] 0.00"),
-            ("200", two("120", "70"), "200.00 - b [-] 0.00"),
-            ("200", detail("p1", "") + &detail("p2", ""), "200.00 - - [-] 0.00"),
-            ("200", batch.to_owned() + &detail("NOTPROVIDED", ""), "200.00 - b [-] 0.00"),
-            ("200", batch.to_owned() + &detail("p1", ""), "200.00 p1 - [-] 0.00"),
-            ("-123", detail("p1", &original), "-123.00 p1 - [AM04] 3.00"),
-            ("117", detail("p1", &original), "117.00 p1 - [AM04] 3.00"),
-            ("-120", detail("p1", &(original.clone() + charges)), "-120.00 p1 - [AM04] 0.00"),
-            ("-123", charges.to_owned() + &detail("p1", code), "-123.00 p1 - [AM04] 3.00"),
-            ("117", detail("p1", &record(true)), "117.00 p1 - [-] 3.00"),
-            ("120", detail("p1", &record(false)), "120.00 p1 - [-] 0.00"),
-            ("120", transfer.to_owned() + &detail("p1", ""), "120.00 - - [-] 0.00"),
-            ("120", detail("p1", transfer), "120.00 - - [-] 0.00"),
-            ("120", transfer.to_owned() + batch, "120.00 - - [-] 0.00"),
-            ("120", transfer.to_owned() + &detail("p1", code), "120.00 p1 - [AM04] 0.00"),
-            (
-                "-176",
-                returned("-120", "") + &returned("-50", "") + &charges.repeat(2),
-                "-120.00 p - [AM04] 0.00, -50.00 p - [AM04] 0.00, -6.00 - - [-] 0.00",
-            ),
-            (
-                "-176",
-                returned("-120", charges) + &returned("-50", charges),
-                "-123.00 p - [AM04] 3.00, -53.00 p - [AM04] 3.00",
-            ),
-            ("-5", "<RvslInd>true</RvslInd>".into(), "-5.00 - - [] 0.00"),
-        ] {
-            let entries = read(&file(sum, &entry(sum, "r", &rest))).unwrap();
-            assert_eq!(entries.iter().map(line).collect::<Vec<_>>().join(", "), expected, "{rest}");
-        }
-        assert_eq!(read(&file("0", &entry("5", "r", "").replace("BOOK", "<Cd>PDNG</Cd>"))), Ok(vec![]));
-    }
-
-    #[test]
-    fn keys_differ_within_a_statement_and_survive_overlap() {
-        let keys = |sum, entries: &[String]| -> Vec<String> {
-            read(&file(sum, &entries.concat())).unwrap().into_iter().map(|entry| entry.key.id()).collect()
-        };
-        let entries = [("1", "r"), ("2", "r"), ("2", "r"), ("3", "NONREF"), ("3", "")].map(|(a, r)| entry(a, r, ""));
-        let all = keys("11", &entries);
-        assert_eq!(all.iter().collect::<std::collections::BTreeSet<_>>().len(), 5);
-        assert_eq!(keys("10", &entries[1..]), all[1..]);
-        assert_eq!(keys("6", &entries[3..]), all[3..]);
-    }
-
-    #[test]
-    fn a_long_text_keeps_its_reference() {
-        let text = format!(
-            "<RltdPties><Dbtr><Pty><Nm>A &amp; B</Nm></Pty></Dbtr></RltdPties><RmtInf><Ustrd>{}</Ustrd>\
-             <Strd><CdtrRefInf><Ref>RF18</Ref></CdtrRefInf></Strd></RmtInf>",
-            "ü".repeat(400)
-        );
-        let entry = read(&file("1", &entry("1", "r", &detail("p", &text)))).unwrap().remove(0);
-        assert_eq!((&*entry.party, entry.text), ("A & B", "ü".repeat(247) + " RF18"));
-    }
-
-    #[test]
-    fn refusals_say_why() {
-        let good = file("5", &entry("5", "r", ""));
-        for (xml, why) in [
-            (file("6", &entry("5", "r", "")), "entries of 5.00 equals 5.00 EUR, but the closing balance is 6.00"),
-            (good.replace("PRCD", "ITBD"), "opening balance (OPBD or PRCD) is missing"),
-            (good.replace("CLBD", "CLAV"), "closing balance (CLBD) is missing"),
-            (file("5", &entry("5", "r", "").replace("EUR", "USD")), "5.00 is in USD, not EUR"),
-            (file("0.000001", ""), "more than 5 decimal places"),
-            (file("1000000000000001", ""), "above 10^15"),
-            ("<Document xmlns='urn:iso:std:iso:20022:tech:xsd:camt.054.001.08'/>".into(), "is a `camt.054.001.08`"),
-        ] {
-            let refusal = read(&xml).unwrap_err();
-            assert!(refusal.contains(why), "{refusal}");
-        }
-        assert!((0..good.len()).all(|length| read(&good[..length]).is_err()));
-    }
 }

@@ -4,7 +4,10 @@
 //! payments live elsewhere. Amounts are steps of 10^-12 of their currency.
 
 pub mod camt;
+#[cfg(test)]
+mod camt_test;
 pub mod day_layout;
+mod free_text;
 pub mod pain;
 pub mod repeats;
 pub mod span;

@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 use jiff::civil::Date;
 use quick_xml::escape::escape;
+use reckoner_shard::books::instrument::PostalAddress;
 use reckoner_shard::books::sepa::{TEXT_MAX, has_letters, transliterate};
 
 use super::values::{amount_text, read_amount, read_day};
@@ -46,6 +47,18 @@ pub struct BankOrder {
     /// The mandate's id (1 to 35 characters of the SEPA set) and the day of its signature. Every debit needs one.
     pub mandate: Option<(String, Date)>,
     pub text: String,
+    /// The holder's.
+    pub address: Option<PostalAddress>,
+    pub amendment: MandateAmendment,
+}
+
+/// How a debit's mandate differs from that of the debit before it. The debtor's bank would not recognise it otherwise.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MandateAmendment {
+    pub is_other_account: bool,
+    /// Our name and our creditor identifier as they were, if they have changed.
+    pub creditor_name: Option<String>,
+    pub creditor_id: Option<String>,
 }
 
 /// Which way the money of a file goes.
@@ -122,7 +135,8 @@ pub fn batch_of(id: &str) -> Option<(String, Date)> {
     Some((name.into(), day.parse().ok()?))
 }
 
-/// Reads back the name, kind and orders of a file that [`write()`] wrote. Names and texts stay transliterated.
+/// Reads back the name, kind and orders of a file that [`write()`] wrote. Names and texts stay transliterated,
+/// and addresses and amendments are left out.
 ///
 /// # Errors
 /// Why the file is not one of ours.
@@ -137,7 +151,7 @@ struct Vocabulary {
     day: &'static str,
     order: &'static str,
     amount: &'static str,
-    holder: &'static str,
+    party: &'static str,
     iban: &'static str,
 }
 
@@ -150,7 +164,7 @@ impl Vocabulary {
                 day: "ReqdColltnDt",
                 order: "DrctDbtTxInf",
                 amount: "InstdAmt",
-                holder: "Dbtr/Nm",
+                party: "Dbtr",
                 iban: "DbtrAcct/Id/IBAN",
             },
             FileKind::Paybacks => Vocabulary {
@@ -159,7 +173,7 @@ impl Vocabulary {
                 day: "ReqdExctnDt/Dt",
                 order: "CdtTrfTxInf",
                 amount: "Amt/InstdAmt",
-                holder: "Cdtr/Nm",
+                party: "Cdtr",
                 iban: "CdtrAcct/Id/IBAN",
             },
         }
@@ -173,8 +187,7 @@ fn batch(name: &str, kind: FileKind, creditor: &Creditor, orders: &[&BankOrder])
     let (method, role, scheme) = match kind {
         FileKind::Debits => {
             payment_type += &(leaf("LclInstrm/Cd", "CORE") + &leaf("SeqTp", "RCUR"));
-            let id = leaf("Id", &creditor.id) + &leaf("SchmeNm/Prtry", "SEPA");
-            ("DD", "Cdtr", nest("CdtrSchmeId/Id/PrvtId/Othr", &id))
+            ("DD", "Cdtr", nest("CdtrSchmeId", &scheme_id(&creditor.id)))
         }
         FileKind::Paybacks => ("TRF", "Dbtr", String::new()),
     };
@@ -199,7 +212,10 @@ fn transaction(kind: FileKind, order: &BankOrder) -> String {
     let words = Vocabulary::of(kind);
     let amount = format!("<InstdAmt Ccy=\"EUR\">{}</InstdAmt>", amount_text(order.amount));
     let mandate = |(id, signed): &(String, Date)| {
-        nest("DrctDbtTx/MndtRltdInf", &(leaf("MndtId", id) + &leaf("DtOfSgntr", &signed.to_string())))
+        nest(
+            "DrctDbtTx/MndtRltdInf",
+            &(leaf("MndtId", id) + &leaf("DtOfSgntr", &signed.to_string()) + &amendment(&order.amendment)),
+        )
     };
     let request = order.request.map(|hash| leaf("InstrId", &format!("{hash:016x}")));
     let parts = [
@@ -208,11 +224,35 @@ fn transaction(kind: FileKind, order: &BankOrder) -> String {
             FileKind::Debits => amount + &order.mandate.as_ref().map_or(String::new(), mandate) + &agent("DbtrAgt", ""),
             FileKind::Paybacks => nest("Amt", &amount),
         },
-        leaf(words.holder, &sepa_text(&order.holder, NAME_MAX)),
+        nest(words.party, &(leaf("Nm", &sepa_text(&order.holder, NAME_MAX)) + &address(order.address.as_ref()))),
         leaf(words.iban, &order.iban),
         leaf("RmtInf/Ustrd", &sepa_text(&order.text, TEXT_MAX)),
     ];
     nest(words.order, &parts.concat())
+}
+
+fn scheme_id(creditor_id: &str) -> String {
+    nest("Id/PrvtId/Othr", &(leaf("Id", creditor_id) + &leaf("SchmeNm/Prtry", "SEPA")))
+}
+
+fn amendment(changes: &MandateAmendment) -> String {
+    let name = changes.creditor_name.iter().map(|name| leaf("Nm", &sepa_text(name, NAME_MAX)));
+    let creditor: String = name.chain(changes.creditor_id.as_deref().map(scheme_id)).collect();
+    let creditor = (!creditor.is_empty()).then(|| nest("OrgnlCdtrSchmeId", &creditor));
+    // "Same mandate, new debtor account" stands for a change within a bank as well as for a change of banks.
+    let account = changes.is_other_account.then(|| leaf("OrgnlDbtrAcct/Id/Othr/Id", "SMNDA"));
+    let details: String = creditor.into_iter().chain(account).collect();
+    if details.is_empty() { details } else { leaf("AmdmntInd", "true") + &nest("AmdmntInfDtls", &details) }
+}
+
+fn address(address: Option<&PostalAddress>) -> String {
+    let Some(PostalAddress { street, postcode, town, country }) = address else { return String::new() };
+    let parts = [("StrtNm", street), ("PstCd", postcode), ("TwnNm", town), ("Ctry", country)];
+    let parts = parts
+        .into_iter()
+        .filter(|(_, text)| !text.is_empty())
+        .map(|(name, text)| leaf(name, &sepa_text(text, NAME_MAX)));
+    nest("PstlAdr", &parts.collect::<String>())
 }
 
 fn totals(orders: &[&BankOrder]) -> String {
@@ -312,10 +352,12 @@ fn read_order(order: &Element, words: &Vocabulary, day: Date) -> Result<BankOrde
         request: order.text("PmtId/InstrId").and_then(|digits| u64::from_str_radix(digits, 16).ok()),
         amount: read_amount(order.required(words.amount)?)?,
         day,
-        holder: order.required(words.holder)?.into(),
+        holder: order.required(&format!("{}/Nm", words.party))?.into(),
         iban: order.required(words.iban)?.into(),
         mandate,
         text: order.required("RmtInf/Ustrd")?.into(),
+        address: None,
+        amendment: MandateAmendment::default(),
     })
 }
 
@@ -341,6 +383,8 @@ mod tests {
             iban: "DE02120300000000202051".into(),
             mandate: (kind == Debits).then(|| ("m-1".into(), date(2026, 1, 5))),
             text: "acme-0001".into(),
+            address: None,
+            amendment: MandateAmendment::default(),
         })
     }
 

@@ -45,6 +45,11 @@ impl<'a> Element<'a> {
         self.content.trim()
     }
 
+    /// The same with the spaces at its ends.
+    pub fn untrimmed(&self) -> &str {
+        &self.content
+    }
+
     /// All elements at `path`, in the order of the file.
     pub fn all(&self, path: &str) -> Vec<&Element<'a>> {
         path.split('/').fold(vec![self], |parents, name| {

@@ -84,6 +84,27 @@ pub struct Config {
     pub payment_provider: Option<String>,
     /// File with the key that it gets as a bearer token.
     pub payment_provider_key_file: Option<PathBuf>,
+    /// File with a Stripe secret key, which makes Stripe the payment provider.
+    pub stripe_key_file: Option<PathBuf>,
+    /// Another address for Stripe's API, for tests.
+    pub stripe_url: Option<String>,
+    /// How often Stripe's events are read, seconds.
+    pub stripe_poll_seconds: u32,
+    /// The server that takes emails to customers, such as `smtp://mail.example.com:587`.
+    pub smtp_server: Option<String>,
+    /// The login at that server, and the file with its password.
+    pub smtp_user: Option<String>,
+    pub smtp_password_file: Option<PathBuf>,
+    /// Whether `smtp://` goes without STARTTLS to another machine too.
+    pub smtp_plaintext: bool,
+    /// Connections of this node to that server, at most.
+    pub smtp_connections: u32,
+    /// The sender of emails, such as `Example Cloud <billing@example.com>`.
+    pub mail_from: Option<String>,
+    /// Folder with templates that replace the built-in ones.
+    pub mail_templates: Option<PathBuf>,
+    /// The address at which customers reach the cluster. With it, emails link to the customer's page.
+    pub public_url: Option<String>,
     /// Private networks to which webhooks may go, also without TLS, such as `10.1.0.0/16`.
     pub webhook_networks: Vec<String>,
     /// Records on their way at once; see [`admission::RECORDS_MAX`].
@@ -136,6 +157,17 @@ impl Default for Config {
             console_colour: "#2456d6".to_owned(),
             payment_provider: None,
             payment_provider_key_file: None,
+            stripe_key_file: None,
+            stripe_url: None,
+            stripe_poll_seconds: 300,
+            smtp_server: None,
+            smtp_user: None,
+            smtp_password_file: None,
+            smtp_plaintext: false,
+            smtp_connections: 3,
+            mail_from: None,
+            mail_templates: None,
+            public_url: None,
             webhook_networks: Vec::new(),
             records_in_flight_max: admission::RECORDS_MAX,
             bytes_in_flight_max: admission::BYTES_MAX,
@@ -289,6 +321,7 @@ impl Config {
             ));
         }
         self.networks_of_webhooks()?;
+        self.check_collection()?;
         let positive = [
             ("records_in_flight_max", u64::from(self.records_in_flight_max)),
             ("bytes_in_flight_max", self.bytes_in_flight_max as u64),
@@ -297,6 +330,8 @@ impl Config {
             ("jwt_lifetime_max_minutes", u64::from(self.jwt_lifetime_max_minutes)),
             ("cycle_interval_ms", self.cycle_interval_ms),
             ("stop_timeout_ms", self.stop_timeout_ms),
+            ("stripe_poll_seconds", u64::from(self.stripe_poll_seconds)),
+            ("smtp_connections", u64::from(self.smtp_connections)),
         ];
         for (setting, value) in positive {
             if value == 0 {
@@ -314,6 +349,31 @@ impl Config {
         self.check_join(address)?;
         self.check_members()?;
         self.check_access(address)
+    }
+
+    fn check_collection(&self) -> Result<(), BadSetting> {
+        if self.stripe_key_file.is_some() && self.payment_provider.is_some() {
+            return Err(bad(
+                "stripe_key_file",
+                "a cluster has one payment provider; remove this setting or `payment_provider`",
+            ));
+        }
+        if self.smtp_user.is_some() != self.smtp_password_file.is_some() {
+            return Err(bad(
+                "smtp_user",
+                "`smtp_user` must be used together with `smtp_password_file`; set both or neither",
+            ));
+        }
+        let is_address = |url: &String| {
+            (url.starts_with("https://") || url.starts_with("http://")) && !url.contains([' ', '?', '#'])
+        };
+        if !self.public_url.iter().all(is_address) {
+            return Err(bad(
+                "public_url",
+                "the value is not a valid address; write it like https://billing.example.com",
+            ));
+        }
+        Ok(())
     }
 
     fn check_access(&self, address: SocketAddr) -> Result<(), BadSetting> {

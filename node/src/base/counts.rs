@@ -22,6 +22,8 @@ pub struct Counts {
     pub bills: IntCounter,
     pub provider_calls: IntCounterVec,
     pub webhooks: IntCounterVec,
+    pub mail: IntCounterVec,
+    pub revenue_bills: IntCounter,
     pub double_folds: IntCounter,
     pub writer_differences: IntCounter,
 }
@@ -53,6 +55,8 @@ impl Default for Counts {
                 &["call", "answer"],
             ),
             webhooks: labelled("reckoner_webhooks_total", "webhook delivery attempts", &["answer"]),
+            mail: labelled("reckoner_mail_total", "attempts to send an email", &["result"]),
+            revenue_bills: counter("reckoner_revenue_bills_total", "bills added to the stored revenue totals"),
             double_folds: counter("reckoner_plain_bills_compared_total", "cross-checked bills of plain customers"),
             writer_differences: counter(
                 "reckoner_plain_bills_different_total",

@@ -13,6 +13,7 @@ pub mod error;
 pub mod fatal_error;
 pub(crate) mod internal;
 pub mod logging;
+pub mod mail_link;
 pub mod memory;
 pub mod net;
 pub(crate) mod process;

@@ -116,7 +116,7 @@ mod tests {
     fn every_call_says_who_may_make_it_and_where_it_stands() {
         // Packed usage, backups, routing and founding are for our own client; usage has paths of its own.
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
-                         SummaryPart EffectPart BillsPart Calendars";
+                         SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());

@@ -4,6 +4,7 @@
 
 mod check;
 mod example;
+mod payments;
 mod screen;
 mod stay;
 mod story;

@@ -12,16 +12,18 @@ use reckoner_client::error::Error;
 use reckoner_client::files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
 use reckoner_client::files::finding::Source;
 use reckoner_client::proto::{CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_shard::base::time::{CycleId, DAY, HOUR, SECOND, Timestamp};
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::payments;
 use super::screen::Screen;
 use super::town::{self, Customer};
 use crate::base::clock::{Clock, SystemClock};
 use crate::base::config::Config;
 use crate::local::{LocalCluster, LocalConfig};
+use crate::outside::sandbox::{self, SandboxArguments};
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;
@@ -72,7 +74,13 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
     let town: Vec<Customer> = (0..customers).map(|number| Customer::new(number, first)).collect();
 
     screen.step(&format!("Start {NODES} nodes in this process"));
-    let settings = Config { console_name: "demo".to_owned(), ..Config::default() };
+    let (folder, seconds) = (tempfile::tempdir()?, clock.clone());
+    let (loopback, book) = (SocketAddr::from(([127, 0, 0, 1], 0)), folder.path().join("payments.jsonl"));
+    let arguments = SandboxArguments { listen: loopback, book, faults: Default::default() };
+    let provider =
+        sandbox::start(arguments, Arc::new(move || seconds.now().0 / SECOND)).await.map_err(anyhow::Error::msg)?;
+    let payment_provider = Some(format!("http://{}", provider.address()));
+    let settings = Config { console_name: "demo".to_owned(), payment_provider, ..Config::default() };
     let config = LocalConfig {
         nodes: NODES,
         shards: SHARDS,
@@ -92,6 +100,7 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
     let life = async {
         screen.step(&format!("Sign up {customers} sample customers"));
         sign_up(&client, &town, first).await?;
+        repeat(|| payments::add_profiles_and_cards(&client, &town)).await?;
         history(&screen, &client, &clock, &town, (first, today)).await?;
         let token = repeat(|| visitor(&client)).await?;
         anstream::println!(
@@ -164,6 +173,7 @@ async fn history(
         for rows in rows.chunks(BATCH_RECORDS_MAX) {
             repeat(|| push(client, rows.to_vec())).await?;
         }
+        repeat(|| payments::collect(client, town)).await?;
         if index < CLOSED_MONTHS {
             repeat(|| close(client, cycle)).await?;
         }

@@ -32,6 +32,15 @@ const METERS: [(&str, &str, u64); 6] = [
 ];
 const REGIONS: [&str; 3] = ["eu-central", "eu-west", "us-east"];
 
+/// How a customer pays its bills.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum PaymentHabit {
+    /// With this token of the sandbox.
+    Card(&'static str),
+    /// By cheque, for so many months.
+    Cheque(usize),
+}
+
 /// One customer.
 pub struct Customer {
     number: u32,
@@ -61,9 +70,30 @@ impl Customer {
         Customer { number, id, accounts, size, first: if number % 11 == 10 { first.next() } else { first } }
     }
 
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Its legal name.
+    pub fn name(&self) -> String {
+        let (_, form, ..) = COUNTRIES[self.number as usize % COUNTRIES.len()];
+        let words = self.id.split('-').map(|word| word[..1].to_uppercase() + &word[1..]);
+        words.chain([form.to_owned()]).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Most pay by card. A few have no funds, or have stopped paying.
+    pub fn payment_habit(&self) -> PaymentHabit {
+        match self.number % 20 {
+            2 => PaymentHabit::Card("tok_no_funds"),
+            4 => PaymentHabit::Cheque(1),
+            1 | 9 | 13 => PaymentHabit::Cheque(2),
+            _ => PaymentHabit::Card("tok_visa"),
+        }
+    }
+
     /// Its hierarchy and its contract.
     pub fn documents(&self) -> [Value; 2] {
-        let (country, form, town, tax) = COUNTRIES[self.number as usize % COUNTRIES.len()];
+        let (country, _, town, tax) = COUNTRIES[self.number as usize % COUNTRIES.len()];
         let deal = match self.number % 6 {
             0 => vec![
                 json!({
@@ -83,9 +113,9 @@ impl Customer {
         let rate = json!({ "name": "VAT", "jurisdiction": country, "percent": tax });
         let clauses = [deal, vec![json!({ "id": "vat", "mechanism": "tax", "rates": [rate] })]].concat();
 
-        let words = self.id.split('-').map(|word| word[..1].to_uppercase() + &word[1..]);
         let bill_to = json!({
-            "name": words.chain([form.to_owned()]).collect::<Vec<_>>().join(" "),
+            "name": self.name(),
+            "payment_days": if self.number % 4 == 1 { 60 } else { 21 },
             "address": [format!("{} Market Street", self.number + 1), town],
             "country": country,
             "tax_id": format!("{country}{:09}", draw(&[self.number.into(), 1]) % 1_000_000_000),

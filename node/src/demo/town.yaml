@@ -48,6 +48,10 @@ prices:
       - { up_to: "1024", rate: "0.09" }
       - { up_to: "10240", rate: "0.07" }
       - { rate: "0.05" }
+terms:
+  - name: standard
+    retry: [3d, 15d]
+    steps: [{ id: reminded, after: 4d }, { id: warned, after: 16d }, { id: suspended, after: 45d }]
 pools:
   - { id: free-transfer, units: "100", skus: [transfer] }
 ---

@@ -29,6 +29,9 @@ pub const CALLER_WATCHES_MAX: usize = 128;
 /// entries a customer must not push out.
 const CUSTOMER_CHANGES_MAX: u32 = 20;
 
+/// Calls a second of one link to a customer's page.
+pub const LINK_CALLS_PER_SECOND: u32 = 30;
+
 /// How a caller proved who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerKind {
@@ -38,6 +41,8 @@ pub enum CallerKind {
     Secret,
     Token,
     Jwt,
+    /// A customer who has followed the link in an email.
+    MailLink,
 }
 
 /// Cheap to clone.
@@ -195,6 +200,13 @@ impl Caller {
         let end = match self.kind {
             CallerKind::Node | CallerKind::Secret => None,
             CallerKind::Jwt => self.token().expires_at_ns,
+            CallerKind::MailLink => {
+                let revoked = context.meta.state().commerce().links_revoked.get(&self.grant().customers[0]).copied();
+                if revoked.is_some_and(|at| self.token().created_at_ns <= Some(at.0)) {
+                    return ended("was revoked");
+                }
+                self.token().expires_at_ns
+            }
             CallerKind::Token => match context.meta.state().access().token(&self.token().id) {
                 Some(row) => row.token.expires_at_ns,
                 None => return ended("was revoked"),

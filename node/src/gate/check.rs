@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_client::cli::access::role_name;
-use reckoner_client::proto::{Reach, Token};
+use reckoner_client::proto::{Grant, Reach, Role, Token};
 use reckoner_client::trust::credentials::MISTYPED;
 use reckoner_client::trust::token::{PREFIX, TokenText};
 use tokio::time::{Instant, timeout};
@@ -23,6 +23,7 @@ use super::grant::{ROLES, allows_address};
 use super::jwt::Provider;
 use super::rates::Rate;
 use crate::base::error::ApiError;
+use crate::base::mail_link::{self, MailLink};
 use crate::base::net::Peer;
 use crate::base::tls::Proof;
 use crate::contract::calls::Call;
@@ -127,7 +128,7 @@ impl Gate {
         let who = caller.map_or(NOBODY, |caller| match caller.kind {
             CallerKind::Node => "node",
             CallerKind::Secret => "secret",
-            CallerKind::Token | CallerKind::Jwt => "token",
+            CallerKind::Token | CallerKind::Jwt | CallerKind::MailLink => "token",
         });
         self.context.counts.calls.with_label_values(&[call, result, who]).inc();
         self.context.counts.call_seconds.with_label_values(&[call]).observe(begun.elapsed().as_secs_f64());
@@ -151,6 +152,9 @@ impl Gate {
     async fn authenticate(&self, peer: &Peer, headers: &HeaderMap) -> Result<Caller, ApiError> {
         let (kind, account) = match (peer.proof, bearer(headers)?) {
             (Proof::Node, _) => (CallerKind::Node, on_behalf(headers)?.unwrap_or_else(|| self.of_secret.clone())),
+            (_, Some(text)) if text.starts_with(mail_link::PREFIX) => {
+                (CallerKind::MailLink, self.account_of_link(text, peer.address)?)
+            }
             (_, Some(text)) if text.starts_with(PREFIX) => {
                 (CallerKind::Token, self.account_of(text, peer.address).await?)
             }
@@ -169,6 +173,33 @@ impl Gate {
             }
         };
         Ok(Caller { kind, from: peer.address, account })
+    }
+
+    fn account_of_link(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {
+        let Some(MailLink { customer, issued_at }) = MailLink::of_token(text, &self.context.secret) else {
+            self.guess(from)?;
+            return Err(ApiError::unauthenticated("the link is not valid; open it again from the email"));
+        };
+        let (id, name) = (format!("mail-{:.16}", blake3::hash(text.as_bytes()).to_hex()), "link-in-email".to_owned());
+        let (roles, customers) = (vec![Role::Customer.into()], vec![customer]);
+        let token = Token {
+            id: id.clone(),
+            name,
+            grant: Some(Grant {
+                roles,
+                customers,
+                calls_per_second: caller::LINK_CALLS_PER_SECOND,
+                ..Grant::default()
+            }),
+            created_at_ns: Some(issued_at.0),
+            expires_at_ns: Some(issued_at.0 + mail_link::LIFETIME),
+            ..Token::default()
+        };
+        let mut accounts = self.accounts.lock();
+        if accounts.len() > 2 * TOKENS_MAX {
+            accounts.clear();
+        }
+        Ok(accounts.entry(id).or_insert_with(|| CallerAccount::new(token)).clone())
     }
 
     async fn account_of(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 43] = [
+const TABLE: [(&str, Confinement, &str); 49] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
@@ -76,6 +76,12 @@ const TABLE: [(&str, Confinement, &str); 43] = [
     ("B", Closed, "Payments.PutOpening Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
     ("RBA", ByCustomer, "Events.ListWatches Events.ListEvents"),
     ("RBA", Closed, "Events.ListAllEvents Events.ExportJournal"),
+    ("RBAC", Open, "Collection.GetCollectionSettings"),
+    ("BC", ByCustomer, "Collection.CreateCheckout Collection.CompleteCheckout"),
+    ("B", ByCustomer, "Collection.PutMandate"),
+    ("B", Closed, "Collection.RetryMail Collection.DismissMail"),
+    ("RBA", Closed, "Collection.ListFailedMail Receivables.Ageing Receivables.ListOpenInvoices Receivables.Revenue"),
+    ("RBA", Closed, "Receivables.AgeingPart Receivables.OpenInvoicesPart Receivables.RevenuePart"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

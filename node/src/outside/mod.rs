@@ -1,8 +1,11 @@
-//! What speaks to the outside: webhooks, payment providers, and a stand-in provider. Nothing here decides what is due,
+//! Clients of outside systems: webhooks, email, payment providers, and a stand-in provider. Nothing here decides what is due,
 //! and nothing here asks the system for the time.
 
 pub mod https;
+pub mod mail;
+pub mod pacer;
 pub mod provider;
 pub mod sandbox;
 pub mod sandbox_book;
+pub mod stripe;
 pub mod webhook;

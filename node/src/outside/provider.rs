@@ -1,23 +1,32 @@
-//! What a payment provider is asked and what it answers, and the same over HTTP and JSON. Nothing is retried here: only
-//! the state knows whether an order may be sent again.
+//! What a payment provider is asked and what it answers, and the same over HTTP and JSON. Only a request that a rate
+//! limit has turned away is repeated here: otherwise only the state knows whether an order may be sent again.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Request, StatusCode};
+use http::{HeaderValue, Request, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use tokio::time::Instant;
+
 use super::https::{Outbound, Target};
+use super::pacer::{Pacer, Turn, retry_after};
 
 /// Entries in one answer of `Provider::book`, at most.
 pub const BOOK_PAGE_MAX: usize = 1_000;
 
 /// A call may begin 60 s after its `Begin` and is unknown after 90 s; this leaves 10 s for the report.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A request that only meets rate limits for this long counts as unanswered.
+pub(super) const RATE_LIMIT_PATIENCE: Duration = Duration::from_secs(3_600);
+
+/// The decline code of a payment that the cardholder has to authenticate, as with 3-D Secure.
+pub const AUTHENTICATION_REQUIRED: &str = "authentication_required";
 
 /// One payment that a provider is asked to make.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -43,6 +52,14 @@ pub struct Order {
     pub reference: Option<String>,
     /// The provider must not begin the payment after this Unix second.
     pub deadline: i64,
+    /// The provider's ids for this payment and for the payment `of`, from [`Provider::prepare`].
+    #[serde(skip)]
+    pub provider_id: Option<String>,
+    #[serde(skip)]
+    pub source_provider_id: Option<String>,
+    /// The payer has made it on the provider's hosted page, so the ledger first hears of it from the provider.
+    #[serde(skip)]
+    pub is_hosted: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +82,10 @@ pub enum Outcome {
     DisputeTaken,
     DisputeWon,
     DisputeLost,
+    /// Some or all of the payment was refunded with the provider's own tools.
+    Refunded,
+    /// Such a refund has failed, and its money has come back.
+    RefundFailed,
 }
 
 /// The provider maps its codes to these; the engine knows only classes.
@@ -81,6 +102,8 @@ pub enum RefusalClass {
     Limit,
     /// The payment has not happened and never will.
     Lost,
+    /// The amount is below the provider's minimum charge.
+    Minimum,
 }
 
 /// What a provider says about a payment.
@@ -98,11 +121,17 @@ pub struct Answer {
     /// The Unix second at which a limit ends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<i64>,
+    /// The payment's total disputed amount, or the amount of a refund.
+    #[serde(default, deserialize_with = "text_in", skip_serializing_if = "Option::is_none")]
+    pub amount: Option<String>,
+    /// The provider's id for a refund.
+    #[serde(default, deserialize_with = "text_in", skip_serializing_if = "Option::is_none")]
+    pub refund: Option<String>,
 }
 
 impl Answer {
     pub fn of(outcome: Outcome) -> Answer {
-        Answer { outcome, class: None, code: String::new(), fee: None, until: None }
+        Answer { outcome, class: None, code: String::new(), fee: None, until: None, amount: None, refund: None }
     }
 
     pub fn refused(class: RefusalClass, code: &str) -> Answer {
@@ -129,6 +158,55 @@ pub struct BookPage {
     pub unreadable: Vec<String>,
     /// The number of the last of either kind; `None` where there is none.
     pub last: Option<u64>,
+    /// The provider has nothing newer. An empty page says the same.
+    pub is_end: bool,
+    /// Oldest first.
+    pub cards: Vec<SavedCard>,
+}
+
+/// A card that a payer has saved on the provider's hosted page.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SavedCard {
+    pub customer: String,
+    pub payer: String,
+    /// Such as `visa-4242`.
+    pub name: String,
+    pub token: String,
+}
+
+/// The result of [`Provider::prepare`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum Preparation {
+    /// The order can be sent, under this id of the provider's if it has one.
+    Ready(Option<String>),
+    Refusal(Answer),
+}
+
+/// A request for a hosted page on which a payer saves a card.
+#[derive(Clone, Debug, Default)]
+pub struct CheckoutRequest {
+    pub customer: String,
+    pub payer: String,
+    /// From the customer's profile. Both may be empty.
+    pub name: String,
+    pub email: String,
+    pub currency: String,
+    /// The tokens of the payer's cards.
+    pub tokens: Vec<String>,
+    pub return_url: String,
+    /// The Unix second at which the page stops working.
+    pub expires_at: i64,
+    /// The payment to make on the page, and its description.
+    pub payment: Option<(Order, String)>,
+}
+
+/// A provider's own pages, which keep card numbers away from Reckoner.
+pub trait HostedPages: Send + Sync {
+    /// Returns the page's id and URL.
+    fn create_checkout<'a>(&'a self, request: &'a CheckoutRequest) -> BoxFuture<'a, Result<(String, String), String>>;
+
+    /// The card and the payment of a page. Both lists are empty until the payer has finished.
+    fn read_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<BookPage, String>>;
 }
 
 /// An `Err` means that no answer came that can be trusted: the call may or may not have had its effect.
@@ -142,6 +220,35 @@ pub trait Provider: Send + Sync {
 
     /// At most `BOOK_PAGE_MAX` entries after that number, in order. Only an empty page says that there are no more.
     fn book(&self, after: u64) -> BoxFuture<'_, Result<BookPage, String>>;
+
+    /// Whether [`Provider::prepare`] gives payments ids, which only machine version 2 can store.
+    fn has_own_ids(&self) -> bool {
+        false
+    }
+
+    /// Runs before a payment is begun, and may run several times. It must not move money.
+    fn prepare<'a>(&'a self, _order: &'a Order) -> BoxFuture<'a, Result<Preparation, String>> {
+        Box::pin(ready(Ok(Preparation::Ready(None))))
+    }
+
+    /// [`Provider::void`] for a provider that needs more than the payment's id.
+    fn resolve<'a>(&'a self, order: &'a Order) -> BoxFuture<'a, Result<Answer, String>> {
+        self.void(&order.id)
+    }
+
+    /// How long to wait at the end of the book, if the provider limits reads.
+    fn poll_interval(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Says why a text cannot be a card's token.
+    fn check_token(&self, _token: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn hosted_pages(&self) -> Option<&dyn HostedPages> {
+        None
+    }
 }
 
 /// A provider behind `POST /payments`, `POST /payments/{id}/void` and `GET /book?after=N`.
@@ -149,57 +256,104 @@ pub struct HttpProvider {
     /// It has no slash at its end.
     base_url: String,
     authorization: Option<HeaderValue>,
+    pacer: Pacer,
 }
 
 impl HttpProvider {
     pub fn new(base_url: &str, bearer: Option<String>) -> Result<HttpProvider, String> {
-        let Target { is_tls, host, .. } = Target::parse(base_url)?;
-        let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-        if !is_tls && !is_local {
-            return Err(format!(
-                "unencrypted http requests to the payment provider {host} are not allowed, because they would expose \
-                 tokens; use https"
-            ));
-        }
-        if base_url.contains(['?', '#']) {
-            return Err(
-                "the payment provider's URL must not have a query or fragment, because paths are appended to it"
-                    .to_owned(),
-            );
-        }
-
-        let authorization = bearer.map(|bearer| HeaderValue::try_from(format!("Bearer {}", bearer.trim()))).transpose();
-        let mut authorization = authorization.map_err(
-            |_| "the payment provider's bearer token contains control characters; put the token on a single line",
-        )?;
-        authorization.iter_mut().for_each(|value| value.set_sensitive(true));
-        Ok(HttpProvider { base_url: base_url.trim_end_matches('/').to_owned(), authorization })
+        let (base_url, authorization) = (checked_url(base_url)?, bearer.as_deref().map(bearer_header).transpose()?);
+        Ok(HttpProvider { base_url, authorization, pacer: Pacer::new(None) })
     }
 
-    async fn ask<T: DeserializeOwned>(&self, mut request: http::request::Builder, body: Bytes) -> Result<T, String> {
+    async fn call(&self, mut request: http::request::Builder, body: Bytes) -> Result<Response<Bytes>, String> {
         if let Some(authorization) = &self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
         let request = request.body(body).map_err(|error| format!("cannot build the request: {error}"))?;
-
-        let response = Outbound::trusted().call(request, PATIENCE).await?;
-        if response.status() != StatusCode::OK {
-            return Err(format!("the payment provider returned {}", response.status()));
-        }
-        serde_json::from_slice(response.body())
-            .map_err(|error| format!("the payment provider's response is malformed: {error}"))
+        Outbound::trusted().call(request, PATIENCE).await
     }
+
+    /// Repeats a request for as long as it gets status 429. `request` is told how many seconds it has waited.
+    async fn ask(&self, request: impl Fn(i64) -> (http::request::Builder, Bytes)) -> Result<(Answer, Turn), String> {
+        let begun = Instant::now();
+        loop {
+            let turn = self.pacer.turn().await;
+            let (head, body) = request(begun.elapsed().as_secs() as i64);
+            let response = self.call(head, body).await?;
+            let (is_limited, pause) =
+                (response.status() == StatusCode::TOO_MANY_REQUESTS, retry_after(response.headers()));
+            if is_limited || (response.status() == StatusCode::SERVICE_UNAVAILABLE && pause.is_some()) {
+                slow_down(&self.pacer, turn, pause);
+            }
+            if !is_limited || begun.elapsed() > RATE_LIMIT_PATIENCE {
+                return Ok((json_of(&response)?, turn));
+            }
+        }
+    }
+}
+
+/// The address of a provider's API, without a slash at its end.
+pub(super) fn checked_url(base_url: &str) -> Result<String, String> {
+    let Target { is_tls, host, .. } = Target::parse(base_url)?;
+    if !is_tls && !is_this_machine(&host) {
+        return Err(format!(
+            "unencrypted http requests to the payment provider {host} are not allowed, because they would expose \
+             tokens; use https"
+        ));
+    }
+    if base_url.contains(['?', '#']) {
+        return Err(
+            "the payment provider's URL must not have a query or fragment, because paths are appended to it".to_owned()
+        );
+    }
+    Ok(base_url.trim_end_matches('/').to_owned())
+}
+
+pub(super) fn is_this_machine(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+pub(super) fn bearer_header(token: &str) -> Result<HeaderValue, String> {
+    let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(
+        |_| "the payment provider's bearer token contains control characters; put the token on a single line",
+    )?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+pub(super) fn slow_down(pacer: &Pacer, turn: Turn, pause: Option<Duration>) {
+    if pacer.rejected(turn, pause) {
+        tracing::info!("the payment provider is limiting requests; sending them more slowly");
+    }
+}
+
+fn json_of<T: DeserializeOwned>(response: &Response<Bytes>) -> Result<T, String> {
+    if response.status() != StatusCode::OK {
+        return Err(format!("the payment provider returned {}", response.status()));
+    }
+    serde_json::from_slice(response.body())
+        .map_err(|error| format!("the payment provider's response is malformed: {error}"))
 }
 
 impl Provider for HttpProvider {
     fn send<'a>(&'a self, order: &'a Order) -> BoxFuture<'a, Result<Answer, String>> {
         Box::pin(async move {
             check_id(&order.id)?;
-            let body = serde_json::to_vec(order).map_err(|error| error.to_string())?;
-            let request = Request::post(format!("{}/payments", self.base_url))
-                .header(CONTENT_TYPE, "application/json")
-                .header("idempotency-key", &order.id);
-            self.ask(request, body.into()).await
+            let request = |waited: i64| {
+                let body = serde_json::to_vec(&Order { deadline: order.deadline + waited, ..order.clone() });
+                let request = Request::post(format!("{}/payments", self.base_url))
+                    .header(CONTENT_TYPE, "application/json")
+                    .header("idempotency-key", &order.id);
+                (request, body.expect("an order has only texts and numbers").into())
+            };
+            let (answer, turn) = self.ask(request).await?;
+
+            // An adapter whose queue is too long turns orders away like this. Another attempt follows at once.
+            match answer.class {
+                Some(RefusalClass::Lost) => slow_down(&self.pacer, turn, None),
+                _ => self.pacer.accepted(),
+            }
+            Ok(answer)
         })
     }
 
@@ -207,15 +361,17 @@ impl Provider for HttpProvider {
         Box::pin(async move {
             check_id(id)?;
             // Some proxies refuse a POST that states no length.
-            let request = Request::post(format!("{}/payments/{id}/void", self.base_url)).header("content-length", 0);
-            self.ask(request, Bytes::new()).await
+            let request = || Request::post(format!("{}/payments/{id}/void", self.base_url)).header("content-length", 0);
+            let (answer, _) = self.ask(|_| (request(), Bytes::new())).await?;
+            self.pacer.accepted();
+            Ok(answer)
         })
     }
 
     fn book(&self, after: u64) -> BoxFuture<'_, Result<BookPage, String>> {
         Box::pin(async move {
             let request = Request::get(format!("{}/book?after={after}", self.base_url));
-            let entries: Vec<serde_json::Value> = self.ask(request, Bytes::new()).await?;
+            let entries: Vec<serde_json::Value> = json_of(&self.call(request, Bytes::new()).await?)?;
             let mut page = BookPage::default();
             for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
                 // A cursor that follows numbers out of order would skip entries.

@@ -44,12 +44,14 @@ GET  /book?after=N          list up to 1,000 payment notifications after number 
 
 GET  /payments              list all payments, each with order, sends, paid and outcome
 POST /payments/ID/events    add a notification, such as {"outcome": "returned", "class": "soft", "fee": "3.00"};
-                            other outcomes are dispute_asked, dispute_taken, dispute_won and dispute_lost
+                            other outcomes are dispute_asked, dispute_taken, dispute_won, dispute_lost, refunded and
+                            refund_failed, each with an optional "amount"
 PUT  /faults                set the simulated faults for the first three routes, such as {"lose_answers": 20}
 GET  /faults                show the simulated faults
 
 Test tokens: tok_no_funds (soft decline), tok_stolen (hard decline), tok_objects (disputed by the payer),
-tok_limit (too many attempts), tok_slow (succeeds after 2 s). A payment with any other token succeeds immediately.
+tok_limit (too many attempts), tok_authenticate (needs 3-D Secure), tok_minimum (declined below 0.50),
+tok_slow (succeeds after 2 s). A payment with any other token succeeds immediately.
 "#;
 
 #[derive(clap::Args, Clone, Debug)]

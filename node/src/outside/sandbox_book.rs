@@ -14,7 +14,9 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
 
-use super::provider::{Answer, BOOK_PAGE_MAX, BookEntry, Direction, Order, Outcome, RefusalClass};
+use super::provider::{
+    AUTHENTICATION_REQUIRED, Answer, BOOK_PAGE_MAX, BookEntry, Direction, Order, Outcome, RefusalClass,
+};
 
 /// Seconds for which a payment with `tok_slow` is pending.
 const SLOW_SECONDS: i64 = 2;
@@ -196,7 +198,7 @@ impl Book {
 
     /// Adds a return, or a step of a dispute.
     pub fn add_event(&mut self, id: &str, answer: Answer, now: i64) -> Result<(), String> {
-        use Outcome::{Accepted, DisputeAsked, DisputeLost, DisputeTaken, DisputeWon, Received, Refused, Returned};
+        use Outcome::*;
         let unknown = || format!("the sandbox has not received payment {id}; GET /payments lists the known payments");
         let SandboxPayment { order, outcome: latest, .. } = &self.payments.get(id).ok_or_else(unknown)?.summary;
         let follows: &[Outcome] = match answer.outcome {
@@ -207,8 +209,9 @@ impl Book {
                         .to_owned(),
                 );
             }
-            Returned | DisputeTaken => &[Received, DisputeAsked, DisputeWon],
-            DisputeAsked => &[Received, DisputeWon],
+            Returned | DisputeTaken | Refunded => &[Received, DisputeAsked, DisputeWon, Refunded, RefundFailed],
+            DisputeAsked => &[Received, DisputeWon, Refunded, RefundFailed],
+            RefundFailed => &[Refunded],
             DisputeWon => &[DisputeAsked, DisputeTaken],
             DisputeLost => &[DisputeTaken],
         };
@@ -267,6 +270,10 @@ impl Book {
                 Answer { until: Some(now.saturating_add(LIMIT_SECONDS)), ..Answer::refused(RefusalClass::Limit, "65") }
             }
             _ if self.strikes(self.faults.refuse) => Answer::refused(RefusalClass::Soft, "05"),
+            "tok_authenticate" => Answer::refused(RefusalClass::Soft, AUTHENTICATION_REQUIRED),
+            "tok_minimum" if billionths(&order.amount) < billionths("0.50") => {
+                Answer::refused(RefusalClass::Minimum, "amount_too_small")
+            }
             "tok_slow" => Answer::of(Outcome::Accepted),
             _ => Answer::of(Outcome::Received),
         }

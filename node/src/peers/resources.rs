@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
+use reckoner_client::task::Offload;
 use reckoner_client::trust::secret::Secret;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
@@ -26,6 +27,7 @@ use crate::base::fatal_error::FatalError;
 use crate::base::refused_records::RefusalHistory;
 use crate::base::workers::{EntryTurns, FoldTurns};
 use crate::outside::https::Outbound;
+use crate::outside::mail::smtp::Mailer;
 use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
@@ -105,6 +107,8 @@ pub struct Resources {
     pub turns: Turns,
     /// Who charges cards, if anybody does.
     pub provider: Option<Arc<dyn Provider>>,
+    /// Sends emails to customers, if the settings name an SMTP server.
+    pub mailer: Option<Mailer>,
     /// The way to receivers of webhooks.
     pub webhooks: Outbound,
     /// Told when a payment or a webhook may be due at once.
@@ -113,4 +117,12 @@ pub struct Resources {
     pub demo_node: OnceLock<(u64, watch::Sender<bool>)>,
     /// Cancelled when the node begins to stop: no new usage is taken.
     pub stopping: CancellationToken,
+}
+
+impl Resources {
+    /// The node's workers, for the client library.
+    pub fn offload(&self) -> Offload {
+        let workers = self.workers.clone();
+        Offload::to(move |job| workers.run(job))
+    }
 }

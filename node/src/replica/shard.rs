@@ -13,6 +13,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
@@ -246,6 +247,13 @@ impl Shard {
         let resources = &self.parts.resources;
         if let Err(refusal) = admissible::check(commands, proposer, resources.machine) {
             return Ok(Err(refusal));
+        }
+
+        // A replica of the first release would halt at a command that it cannot decode.
+        let is_newer = |command: &Command| matches!(command, Command::Books(own) if !own.is_of_first_machine());
+        if self.machine_version() == FIRST_MACHINE && commands.iter().any(is_newer) {
+            let reason = "this request needs every node to run this release; finish the upgrade first".to_owned();
+            return Err(Error::Unavailable { reason });
         }
 
         // An entry that names a catalogue waits until it is compiled here: it must be one that can be had.

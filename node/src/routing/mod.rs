@@ -8,6 +8,7 @@ pub mod directory;
 pub mod epochs;
 pub mod identity_check;
 pub(crate) mod numbers;
+pub mod payer_search;
 pub mod recall;
 pub mod roster;
 pub mod rows;

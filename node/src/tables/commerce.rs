@@ -8,6 +8,7 @@ use reckoner_shard::base::time::{DAY, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::bank::span::{KnownSpan, StatementSpan};
+use crate::base::mail_link;
 
 /// Each is looked at for every slot.
 pub const ENDPOINTS_MAX: usize = 100;
@@ -45,6 +46,12 @@ pub struct CommerceState {
     pub restores: Vec<Timestamp>,
     /// No money leaves and no webhook is sent, for the cluster may not know what has happened since its backup.
     pub is_held: bool,
+    /// When the first node with an SMTP server started. Earlier events cause no email.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mail_since: Option<Timestamp>,
+    /// By customer: the links in emails up to this time are revoked.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub links_revoked: BTreeMap<String, Timestamp>,
 }
 
 /// A receiver of webhooks.
@@ -83,6 +90,9 @@ pub struct BankFileRow {
     pub creditor: Option<[String; 4]>,
     /// It takes no more payments.
     pub is_complete: bool,
+    /// Its debits state changes of their mandates. The first release's files do not, and must keep their bytes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_amendments: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +122,9 @@ pub enum CommerceChange {
     Statements(Vec<KnownSpan>),
     ReadBookAgain,
     Resume,
+    /// Only the first one counts.
+    StartMail(Timestamp),
+    RevokeMailLinks(String, Timestamp),
 }
 
 impl CommerceState {
@@ -190,6 +203,12 @@ impl CommerceState {
             CommerceChange::BookEnded(at) => return Ok(self.book_awaited.take_if(|least| *least <= at).is_some()),
             CommerceChange::ReadBookAgain => {
                 (self.book_read, self.book_problems, self.has_passed_over) = Default::default()
+            }
+            CommerceChange::StartMail(_) if self.mail_since.is_some() => return Ok(false),
+            CommerceChange::StartMail(at) => self.mail_since = Some(at),
+            CommerceChange::RevokeMailLinks(customer, at) => {
+                self.links_revoked.retain(|_, since| at.0.saturating_sub(since.0) <= mail_link::LIFETIME);
+                self.links_revoked.insert(customer, at);
             }
             CommerceChange::Resume => {
                 self.has_passed_over |= !self.book_problems.is_empty();

@@ -4,13 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use super::bank::bank_entry::{BankEntry, Placement, UndoStep};
 use super::cash::instrument::Means;
-use super::cash::payment::{Direction, Notice, Payment, Route};
+use super::cash::payment::{Direction, Notice, NoticeKind, Payment, RefusalClass, Route};
 use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::PaymentId;
 use super::notify::feed::LaneProgress;
+use super::notify::mail::MailFailure;
 use super::notify::watch::{Measurement, WatchRule};
 use super::payer::{Hold, Purchase};
+use super::revenue::RevenueRow;
 use super::storage::page::{PageId, StoredPayments};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
@@ -116,6 +118,17 @@ pub enum SlotAction {
         root: AccountId,
         cycle: CycleId,
     },
+    /// Records that the email for an event has failed or is to be sent again. `None` removes that record.
+    Mail {
+        number: u64,
+        failure: Option<MailFailure>,
+    },
+    /// Adds the revenue of the bills that the feed lists after `after` and up to `until`, unless it is added already.
+    AddRevenue {
+        after: u64,
+        until: u64,
+        rows: Vec<RevenueRow>,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.
@@ -214,6 +227,39 @@ pub enum PayerAction {
     UndoReturn {
         id: PaymentId,
     },
+    /// `Begin` for a payment that the provider has prepared under an id of its own.
+    BeginPrepared {
+        id: PaymentId,
+        provider_id: Box<str>,
+    },
+    /// A provider's notice of a dispute, with the payment's total disputed amount.
+    ReportDispute {
+        id: PaymentId,
+        notice: Notice,
+        amount: Money,
+    },
+    /// A provider's notice of a refund that was made with its own tools. `refund` is the provider's id for it.
+    ReportRefund {
+        of: PaymentId,
+        refund: Box<str>,
+        amount: Money,
+        notice: Notice,
+    },
+    /// The payer has saved a card on the provider's hosted page.
+    SaveCard {
+        name: Box<str>,
+        token: Box<str>,
+    },
+    /// Several `Transfer`s. Either all are booked or none is.
+    Transfers(Vec<BankTransfer>),
+}
+
+/// An entry of a statement that is a payer's money, with the items that it cites.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BankTransfer {
+    pub entry: Box<str>,
+    pub amount: (Money, Currency),
+    pub items: Vec<String>,
 }
 
 impl BooksCommand {
@@ -224,6 +270,30 @@ impl BooksCommand {
     /// The error says what is wrong with the bytes.
     pub fn decode(bytes: &[u8]) -> Result<BooksCommand, String> {
         postcard::from_bytes(bytes).map_err(|error| format!("a ledger command cannot be decoded: {error}"))
+    }
+
+    /// Whether a node of machine version 1 can decode it.
+    pub fn is_of_first_machine(&self) -> bool {
+        use PayerAction::*;
+        let action = match &self.action {
+            SlotAction::Mail { .. } | SlotAction::AddRevenue { .. } | SlotAction::DismissUnpriced { .. } => {
+                return false;
+            }
+            SlotAction::Payer { action, .. }
+            | SlotAction::OfPayment { action, .. }
+            | SlotAction::DryRun { action, .. } => action,
+            _ => return true,
+        };
+        match action {
+            BeginPrepared { .. } | ReportDispute { .. } | ReportRefund { .. } | SaveCard { .. } | Transfers(_) => false,
+            PutInstrument { means, .. } => !means.has_address(),
+            Report { notice, .. } => !matches!(
+                notice.outcome,
+                NoticeKind::Refused(RefusalClass::Minimum) | NoticeKind::Returned(RefusalClass::Minimum)
+            ),
+            TakeIn { payment, .. } => payment.provider_id.is_none(),
+            _ => true,
+        }
     }
 
     /// The hierarchy that it names.

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::action::{Amount, PayerAction};
 use super::cash::collection::{COVERS_MAX, collection_day};
 use super::cash::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
-use super::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
+use super::cash::payment::{Direction, Dispute, Payment, PaymentState, Route};
 use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
@@ -41,6 +41,7 @@ impl Session<'_> {
                 self.events.extend(removed.map(|own| EventKind::Instrument { name: own.name, state: None }));
                 Ok(())
             }
+            PayerAction::SaveCard { name, token } => self.save_card(name, token),
             PayerAction::PutHold(hold) => self.put_hold(hold),
             PayerAction::RemoveHold { name } => {
                 self.payer.holds.iter_mut().filter(|own| own.name == *name).for_each(|own| own.until = self.today);
@@ -51,6 +52,7 @@ impl Session<'_> {
             PayerAction::Pay { reference, items } => self.pay(reference, items),
             PayerAction::Receive { reference, route, amount, items } => self.receive(reference, *route, *amount, items),
             PayerAction::Transfer { entry, amount, items } => self.transfer(entry, *amount, items),
+            PayerAction::Transfers(transfers) => self.transfers(transfers),
             PayerAction::PayBack { reference, amount, currency, by_hand } => {
                 self.pay_back(reference, *amount, *currency, *by_hand)
             }
@@ -60,7 +62,12 @@ impl Session<'_> {
             PayerAction::Opening { name, amount, due } => self.open(name, *amount, *due),
 
             // These follow a payment on its way.
-            PayerAction::Begin { id } => self.begin(*id),
+            PayerAction::Begin { id } => self.begin(*id, None),
+            PayerAction::BeginPrepared { id, provider_id } => self.begin(*id, Some(provider_id)),
+            PayerAction::ReportDispute { id, notice, amount } => self.report_dispute(*id, notice, *amount),
+            PayerAction::ReportRefund { of, refund, amount, notice } => {
+                self.report_refund((*of, refund), *amount, notice)
+            }
             PayerAction::Report { id, notice, by_hand: true } => self.report_by_hand(*id, notice),
             PayerAction::Report { id, notice, by_hand: false } => self.report_by_provider(*id, notice),
             PayerAction::BankNotice { id, entry, amount, return_code, fee } => {
@@ -109,9 +116,10 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn put_instrument(&mut self, name: &str, means: &Means) -> Result<(), Refusal> {
+    pub(super) fn put_instrument(&mut self, name: &str, means: &Means) -> Result<(), Refusal> {
         name_in("instrument", name)?;
         means.check(self.today).map_err(invalid)?;
+        self.payer.change_address(name, means);
         if let Some(known) = self.payer.instruments.iter().find(|own| *own.name == *name) {
             return same_or_conflict(
                 known.means == *means,
@@ -155,7 +163,7 @@ impl Session<'_> {
     pub(super) fn watch_refused_cards(&mut self) {
         let is_refused = |own: &&Payment| {
             (own.route, own.state) == (Route::Provider, PaymentState::Refused)
-                && own.failure.as_ref().is_some_and(|(class, _)| *class != RefusalClass::Lost)
+                && own.failure.as_ref().is_some_and(|(class, _)| !class.is_before_issuer())
                 && self.around.clock.now.0.saturating_sub(own.changed_at.0) < DAY
         };
         let refused: Vec<&Payment> = self.payer.payments.iter().filter(is_refused).collect();
@@ -281,7 +289,7 @@ impl Session<'_> {
             );
         }
         self.use_reference(reference)?;
-        self.book_receipt(reference, route, amount, names).map(drop)
+        self.book_receipt(reference, route, amount, names).map(|at| self.take_shortfall(at))
     }
 
     /// Books money that has come unasked, and answers the position of its payment.
@@ -315,7 +323,6 @@ impl Session<'_> {
         self.payer.payments[at].covers = named;
         self.arrive(at);
         self.payer.payments[at].covers.sort();
-        self.take_shortfall(at);
         Ok(at)
     }
 

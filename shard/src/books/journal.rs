@@ -41,6 +41,7 @@ impl Event {
                 }
                 _ => return None,
             },
+            EventKind::Withheld { amount, currency, .. } => (RECEIVABLE, clearing(Route::Provider), amount, currency),
             EventKind::Fee { route, amount, currency, .. } => (CHARGES, clearing(route), amount, currency),
             EventKind::BankEntry { amount, currency, .. } => ("Assets:Bank", BANK_CLEARING, amount, currency),
             EventKind::BankEntryPlaced { amount, currency, is_providers, is_undone, .. } => {

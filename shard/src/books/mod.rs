@@ -11,7 +11,7 @@ mod tests;
 
 pub use bank::{bank_entry, sepa};
 pub use cash::{instrument, payment, reference};
-pub use notify::{burst, event, event_text, feed, watch};
+pub use notify::{burst, event, event_text, feed, mail, watch};
 pub use storage::{page, payer_table, slot_books};
 
 pub mod action;
@@ -20,5 +20,6 @@ pub mod day;
 pub mod journal;
 pub mod ledger;
 pub mod payer;
+pub mod revenue;
 pub mod session;
 pub mod tasks;

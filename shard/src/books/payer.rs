@@ -160,6 +160,12 @@ impl PackedPayer<'_> {
         postcard::from_bytes::<(QueueTimes, _)>(self.0).expect("a payer's pages follow its times").1
     }
 
+    /// Decodes only as far as the ledger, which is several times faster than [`PackedPayer::unpack`].
+    pub fn ledger(self) -> Ledger {
+        type Beginning<'a> = (QueueTimes, Vec<PageId>, Option<Day>, Option<&'a str>, Ledger);
+        postcard::from_bytes::<Beginning<'_>>(self.0).expect("a payer begins with these fields").4
+    }
+
     /// Whether it has a payment in memory. The id's bytes are looked for first, since a customer may have many payers.
     pub fn has_payment(self, id: PaymentId) -> bool {
         self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
@@ -272,10 +278,11 @@ impl Payer {
         Money(self.ledger.free(currency).0 - self.spare(currency).0)
     }
 
-    /// Whether an item is a payback that waits for the money or the refund which a restore has lost.
+    /// Whether an item is a cash refund that waits for its credit: a restore has lost that, or the refund was made at
+    /// the provider.
     pub(super) fn lacks_credit(&self, item: &Item) -> bool {
-        let is_taken_in = |id| self.payment(id).is_some_and(|own| own.is_taken_in);
-        item.is_contested && matches!(item.key, ItemKey::Payback(id) if is_taken_in(id))
+        let is_foreign = |id| self.payment(id).is_some_and(|own| own.is_taken_in || own.is_provider_refund());
+        item.is_contested && matches!(item.key, ItemKey::Payback(id) if is_foreign(id))
     }
 
     pub fn overdue(&self, currency: Currency, today: Day) -> Money {

@@ -106,6 +106,7 @@ impl<'a> Session<'a> {
         };
         if payable > Money::ZERO {
             self.add_owed(item(ItemKey::Bill(number), payable, due));
+            self.carry_forward(currency, due);
         } else if payable < Money::ZERO {
             return self.payer.ledger.add(Item { reverses, ..item(ItemKey::Credit(number), -payable, day) });
         }

@@ -35,6 +35,8 @@ pub enum Task<'p> {
     LostPurchase(&'p Payment, Day),
     /// A payback is of money or a refund that a restore has lost.
     LostCredit(&'p Item),
+    /// A refund was made at the provider, and no credit covers it.
+    ProviderRefund(&'p Item),
     /// The step is due and is taken by hand, or the payer stands at it and it is the last.
     Step(&'p str, bool),
     /// Its catalogue no longer has the terms of this name. Without a name it has none, and a bill is due.
@@ -54,9 +56,11 @@ impl Task<'_> {
             )
         };
         match self {
-            Task::Provider(own) => {
-                of_payment("provider", own, "has not been sent; check the setting `payment_provider`")
-            }
+            Task::Provider(own) => of_payment(
+                "provider",
+                own,
+                "has not been sent; check the node's log, and the setting `stripe_key_file` or `payment_provider`",
+            ),
             Task::UnclearPayment(own) if own.is_unshown() => {
                 let what = "is not on any bank statement; match its bank entry with 'bank place --payment'. If that \
                             entry was already booked separately, run 'bank place --undo' first";
@@ -111,6 +115,14 @@ impl Task<'_> {
                          {next}"
                     ),
                 )
+            }
+            Task::ProviderRefund(item) => {
+                let detail = format!(
+                    "{} was refunded at the payment provider without a credit note; issue one with 'bills refund', or \
+                     run 'payers write-off', or run 'payers uphold' to collect the amount again",
+                    item.rest.in_currency(item.currency)
+                );
+                ("provider_refund", item.key.name(payer), detail)
             }
             Task::Contested(item) => {
                 let refund = if matches!(item, ItemKey::Bill(_)) {
@@ -189,7 +201,13 @@ impl Payer {
         let disputed = self.payments.iter().filter(|own| own.dispute == Some(Dispute::Taken));
         let disputed: Vec<&ItemKey> = disputed.flat_map(|own| &own.covers).collect();
         let contested = self.ledger.items().iter().filter(|own| own.is_contested && !disputed.contains(&&own.key));
-        let of_item = |item| if self.lacks_credit(item) { Task::LostCredit(item) } else { Task::Contested(&item.key) };
+        let of_item = |item: &'p Item| match item.key {
+            ItemKey::Payback(id) if self.payment(id).is_some_and(Payment::is_provider_refund) => {
+                Task::ProviderRefund(item)
+            }
+            _ if self.lacks_credit(item) => Task::LostCredit(item),
+            _ => Task::Contested(&item.key),
+        };
         tasks.extend(contested.map(|item| (item.booked, of_item(item))));
 
         let uncollected = self.uncollected(terms, today).into_iter();
@@ -247,7 +265,8 @@ impl Payer {
         let failed = failed_by(|_| true);
         let endless = failed_by(|class| matches!(class, RefusalClass::Limit | RefusalClass::Lost));
         let planned = self.ledger.currencies().into_iter().flat_map(|own| self.collections(terms, own, today));
-        let coming: BTreeSet<ItemKey> = planned.map(|own| own.item.key.clone()).chain(self.under_way()).collect();
+        let coming: BTreeSet<ItemKey> =
+            planned.map(|own| own.item.key.clone()).chain(self.under_way()).chain(self.below_minimum()).collect();
 
         let last_retry = terms.retry.last().map_or(0, |days| i32::from(days.0));
         let day = |item: &Item| match coming.contains(&item.key) {

@@ -201,6 +201,9 @@ class Bill:
     kind: str
     invoice_number: str
     profile: BillProfile | None = None
+    due: str
+    payment_status: str
+    unpaid: Decimal
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -226,6 +229,9 @@ class BillSummary:
     issued_at: datetime | None = None
     kind: str
     invoice_number: str
+    due: str
+    payment_status: str
+    unpaid: Decimal
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1126,6 +1132,19 @@ class Instrument:
     holder: str
     mandate: str
     signed: str
+    address: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class DebitDetails:
+    """The details of a direct debit beyond its bank account."""
+
+    street: str
+    postcode: str
+    town: str
+    country: str
+    previous_file: str
+    is_other_account: bool
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1151,6 +1170,9 @@ class Payment:
     of: str
     account: Instrument | None = None
     entries: list[str]
+    disputed: Decimal
+    provider_id: str
+    debit: DebitDetails | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1354,6 +1376,159 @@ class WatchesReply:
     """A customer's alert rules."""
 
     watches: list[UsageWatch]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AgeBand:
+    """The open invoices of one age."""
+
+    name: str
+    amount: Decimal
+    invoices: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Debtor:
+    """One payer's open invoices in one currency."""
+
+    customer: str
+    payer: str
+    name: str
+    dunning_level: str
+    open: Decimal
+    overdue: Decimal
+    bands: list[Decimal]
+
+
+@dataclass(frozen=True, kw_only=True)
+class CurrencyAgeing:
+    """The receivables in one currency."""
+
+    currency: str
+    open: Decimal
+    overdue: Decimal
+    disputed: Decimal
+    unapplied: Decimal
+    invoices: int
+    overdue_invoices: int
+    bands: list[AgeBand]
+    debtors: list[Debtor]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AgeingReport:
+    """The open invoices of all payers, by how long they are overdue."""
+
+    currencies: list[CurrencyAgeing]
+
+
+@dataclass(frozen=True, kw_only=True)
+class OpenInvoice:
+    """An invoice, or another ledger item, that is not fully paid."""
+
+    customer: str
+    payer: str
+    name: str
+    number: str
+    invoice_number: str
+    kind: str
+    currency: str
+    amount: Decimal
+    open: Decimal
+    issued: str
+    due: str
+    days_overdue: int
+    state: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListOpenInvoicesReply:
+    """A page of open invoices."""
+
+    invoices: list[OpenInvoice]
+    next_page_token: str
+    total: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServiceRevenue:
+    """One service's revenue in one month."""
+
+    service: str
+    revenue: Decimal
+    recurring: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class MonthRevenue:
+    """The revenue of one month."""
+
+    month: str
+    revenue: Decimal
+    recurring: Decimal
+    services: list[ServiceRevenue]
+
+
+@dataclass(frozen=True, kw_only=True)
+class CurrencyRevenue:
+    """The revenue in one currency."""
+
+    currency: str
+    months: list[MonthRevenue]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RevenueReport:
+    """Billed revenue by month and service. It excludes tax, and a prepayment counts when it is used."""
+
+    currencies: list[CurrencyRevenue]
+    unreadable_bills: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class CollectionSettings:
+    """The ways in which a cluster takes payments and contacts customers."""
+
+    cards: bool
+    checkout: bool
+    mail: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class Checkout:
+    """A page at the payment provider."""
+
+    id: str
+    url: str
+    state: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class FailedMail:
+    """An email that could not be sent."""
+
+    event: str
+    customer: str
+    text: str
+    reason: str
+    attempts: int
+    retry_at: datetime | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListFailedMailReply:
+    """A page of failed emails."""
+
+    failures: list[FailedMail]
+    next_page_token: str
+    server_problem: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class MailReply:
+    """The result of retrying or dismissing an email."""
+
+    verdict: str
 
 
 class Api:
@@ -1845,3 +2020,53 @@ class Api:
     def events_list_watches(self, customer: str | int) -> WatchesReply:
         """Lists a customer's alert rules. Roles: reader, billing, auditor."""
         return decode(WatchesReply, self._call("GET", "/v1/customers/{customer}/watches", {"customer": customer}, {}))
+
+    def receivables_ageing(self, *, top: int | None = None) -> AgeingReport:
+        """Sums up the open invoices of all payers by how long they are overdue. Only invoices in the receivables ledger
+        count, so the catalogue needs a collection policy. Roles: reader, billing, auditor."""
+        return decode(AgeingReport, self._call("GET", "/v1/receivables", {}, {"top": top}))
+
+    def receivables_list_open_invoices(self, *, state: str | None = None, min_days_overdue: int | None = None, currency: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListOpenInvoicesReply:
+        """Lists the open invoices of all payers, earliest due date first. Roles: reader, billing, auditor."""
+        return decode(ListOpenInvoicesReply, self._call("GET", "/v1/receivables/invoices", {}, {"state": state, "min_days_overdue": min_days_overdue, "currency": currency, "page_size": page_size, "page_token": page_token}))
+
+    def receivables_revenue(self, *, from_: str | None = None, until: str | None = None) -> RevenueReport:
+        """Returns the billed revenue of each month by service, and the monthly recurring revenue. Roles: reader,
+        billing, auditor."""
+        return decode(RevenueReport, self._call("GET", "/v1/revenue", {}, {"from": from_, "until": until}))
+
+    def collection_get_collection_settings(self) -> CollectionSettings:
+        """Returns the ways in which this cluster takes payments and contacts customers. Roles: reader, billing,
+        auditor, customer."""
+        return decode(CollectionSettings, self._call("GET", "/v1/collection", {}, {}))
+
+    def collection_create_checkout(self, customer: str | int, payer: str | int, *, purpose: str | None = None, return_url: str | None = None, currency: str | None = None) -> Checkout:
+        """Creates a page at the payment provider on which a payer saves a card, or pays its open bills and saves the
+        card. Requires Stripe. Roles: billing, customer."""
+        return decode(Checkout, self._call("POST", "/v1/customers/{customer}/payers/{payer}/checkouts", {"customer": customer, "payer": payer}, {}, {"purpose": purpose, "return_url": return_url, "currency": currency}))
+
+    def collection_complete_checkout(self, customer: str | int, payer: str | int, id: str | int) -> Checkout:
+        """Records the card and the payment of a checkout immediately. Call it when the payer returns from the
+        provider's page. Without this call, they are recorded when Reckoner next reads the provider's events.
+        Idempotent. Roles: billing, customer."""
+        return decode(Checkout, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/checkouts/{id}", {"customer": customer, "payer": payer, "id": id}, {}, {}))
+
+    def collection_put_mandate(self, customer: str | int, payer: str | int, name: str | int, *, iban: str | None = None, holder: str | None = None, mandate: str | None = None, signed: str | None = None, street: str | None = None, postcode: str | None = None, town: str | None = None, country: str | None = None) -> PayerReply:
+        """Adds a direct debit mandate with the account holder's address, or changes the address of a mandate. SEPA
+        requires the address if your bank or the payer's bank is outside the European Economic Area. Idempotent. Roles:
+        billing."""
+        return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/mandates/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"iban": iban, "holder": holder, "mandate": mandate, "signed": signed, "street": street, "postcode": postcode, "town": town, "country": country}))
+
+    def collection_list_failed_mail(self, *, page_token: str | None = None) -> ListFailedMailReply:
+        """Lists the emails that could not be sent. A page can be empty even if more pages follow. Roles: reader,
+        billing, auditor."""
+        return decode(ListFailedMailReply, self._call("GET", "/v1/mail/failures", {}, {"page_token": page_token}))
+
+    def collection_retry_mail(self, event: str | int) -> MailReply:
+        """Sends the email for an event again, to the customer's current address. The email does not have to have
+        failed. Roles: billing."""
+        return decode(MailReply, self._call("PUT", "/v1/mail/failures/{event}", {"event": event}, {}, {}))
+
+    def collection_dismiss_mail(self, event: str | int) -> MailReply:
+        """Removes an email from the list of failures without sending it. Idempotent. Roles: billing."""
+        return decode(MailReply, self._call("DELETE", "/v1/mail/failures/{event}", {"event": event}, {}))

@@ -47,6 +47,13 @@ pub struct Envelope {
     pub issued_at: Option<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub previous_hash: String,
+    /// These three are as in [`proto::Bill`].
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub due: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub payment_status: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub unpaid: String,
 }
 
 impl Envelope {
@@ -63,6 +70,9 @@ impl Envelope {
             kind: bill.kind.clone(),
             issued_at: bill.issued_at_ns.map(|ns| Timestamp(ns).to_string()),
             previous_hash: hex(&bill.previous_hash),
+            due: bill.due.clone(),
+            payment_status: bill.payment_status.clone(),
+            unpaid: bill.unpaid.clone(),
         }
     }
 }
@@ -109,6 +119,15 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
             envelope.status, view.currency, view.cycle, view.customer
         )),
         None => out.line(&headline(body, envelope)),
+    }
+    if !envelope.due.is_empty() {
+        let unpaid = format!(", {} {} unpaid", envelope.unpaid, body.currency);
+        let status = match envelope.payment_status.as_str() {
+            "" | "untracked" => String::new(),
+            "paid" => ": paid".to_owned(),
+            other => format!(": {}{unpaid}", other.replace('_', " ")),
+        };
+        out.line(&format!("due {}{status}", envelope.due));
     }
 
     // The table groups the charges as the caller chose; unpriced usage follows in every grouping.

@@ -24,6 +24,12 @@ pub(in crate::cli) struct SummaryRow {
     body_hash: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     issued_at: Option<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    due: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    payment_status: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    unpaid: String,
 }
 
 pub(in crate::cli) fn summary(bill: &proto::BillSummary) -> SummaryRow {
@@ -40,11 +46,15 @@ pub(in crate::cli) fn summary(bill: &proto::BillSummary) -> SummaryRow {
         lines: bill.lines,
         body_hash: hex(&bill.body_hash),
         issued_at: bill.issued_at_ns.map(|ns| Timestamp(ns).to_string()),
+        due: bill.due.clone(),
+        payment_status: bill.payment_status.clone(),
+        unpaid: bill.unpaid.clone(),
     }
 }
 
 pub(in crate::cli) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
     let has_invoice_numbers = bills.iter().any(|bill| !bill.invoice_number.is_empty());
+    let has_due_dates = bills.iter().any(|bill| !bill.due.is_empty());
     let rows = bills.iter().map(|bill| {
         let row = summary(bill);
         let mut cells = vec![
@@ -59,9 +69,11 @@ pub(in crate::cli) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
             bill.issued_at_ns.map(|ns| Timestamp(ns).date().to_string()).unwrap_or_default(),
         ];
         cells.extend(has_invoice_numbers.then_some(row.invoice_number));
+        cells.extend([row.due, row.payment_status].into_iter().filter(|_| has_due_dates));
         cells
     });
     let mut header = vec!["number", "payer", "cycle", "kind", "status", "payable", "", "lines", "issued"];
     header.extend(has_invoice_numbers.then_some("invoice"));
+    header.extend(["due", "payment"].into_iter().filter(|_| has_due_dates));
     out.table(&header, &[5, 7], rows.collect());
 }

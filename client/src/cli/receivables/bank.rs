@@ -118,7 +118,7 @@ pub async fn run(command: BankCommand, globals: &Globals, out: &Out) -> Result<E
 
 /// The text of a statement or a SEPA file.
 pub fn read_xml(file: &Path) -> Result<String, Error> {
-    Input::open(file)?.to_text()
+    Input::open(file)?.to_xml_text()
 }
 
 async fn file(client: &Client, arguments: BankFileArguments, out: &Out) -> Result<(), Error> {

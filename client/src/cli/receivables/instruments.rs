@@ -5,8 +5,9 @@ use clap::{ArgGroup, Args, Subcommand};
 use super::payer_books::{PayerArguments, show_change};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
+use crate::client::Client;
 use crate::error::Error;
-use crate::proto::PutInstrumentRequest;
+use crate::proto::{PayerReply, PutInstrumentRequest, PutMandateRequest};
 
 /// The verbs of `instruments`.
 #[derive(Subcommand, Clone, Debug)]
@@ -48,21 +49,74 @@ pub struct InstrumentArguments {
     /// Date on which the mandate was signed, such as 2026-10-17
     #[arg(long, value_name = "DAY", conflicts_with_all = ["card", "transfer"])]
     signed: Option<String>,
+    #[command(flatten)]
+    address: Box<AddressArguments>,
+}
+
+/// The account holder's address, for a direct debit.
+#[derive(Args, Clone, Debug)]
+struct AddressArguments {
+    /// Street and house number of the account holder
+    #[arg(long, requires = "town")]
+    street: Option<String>,
+    /// Postcode of the account holder
+    #[arg(long, requires = "town")]
+    postcode: Option<String>,
+    /// Town of the account holder. A direct debit needs the address if your bank or the payer's bank is outside the
+    /// European Economic Area
+    #[arg(long, requires = "country", conflicts_with_all = ["card", "transfer"])]
+    town: Option<String>,
+    /// Country of the account holder, such as CH
+    #[arg(long, value_name = "CODE", requires = "town")]
+    country: Option<String>,
 }
 
 /// Runs a verb of `instruments`.
 pub async fn run(command: InstrumentsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
     let reply = match command {
-        InstrumentsCommand::Add(arguments) => client.put_instrument(request(arguments)).await?,
+        InstrumentsCommand::Add(arguments) => {
+            let AddressArguments { street, postcode, town, country } = *arguments.address.clone();
+            put(&client, request(arguments), [street, postcode, town, country].map(Option::unwrap_or_default)).await?
+        }
         InstrumentsCommand::Remove { name, whose } => client.remove_instrument(whose.part(name)).await?,
     };
     show_change(reply, out);
     Ok(Exit::Ok)
 }
 
+/// Adds a payment method. `address` is the street, postcode, town and country, which only a mandate can have.
+pub(super) async fn put(
+    client: &Client,
+    request: PutInstrumentRequest,
+    address: [String; 4],
+) -> Result<PayerReply, Error> {
+    if address.iter().all(String::is_empty) || request.kind != "debit" {
+        return client.put_instrument(request).await;
+    }
+    let (
+        PutInstrumentRequest { customer, payer, name, iban, holder, mandate, signed, .. },
+        [street, postcode, town, country],
+    ) = (request, address);
+    client
+        .put_mandate(PutMandateRequest {
+            customer,
+            payer,
+            name,
+            iban,
+            holder,
+            mandate,
+            signed,
+            street,
+            postcode,
+            town,
+            country,
+        })
+        .await
+}
+
 fn request(arguments: InstrumentArguments) -> PutInstrumentRequest {
-    let InstrumentArguments { name, whose, card, debit, transfer, holder, mandate, signed } = arguments;
+    let InstrumentArguments { name, whose, card, debit, transfer, holder, mandate, signed, address: _ } = arguments;
     let kind = match (&card, &debit) {
         (Some(_), _) => "card",
         (_, Some(_)) => "debit",

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use reckoner_shard::base::refusal::Reason;
 use serde::Serialize;
 
+use super::instruments;
 use crate::cli::Exit;
 use crate::cli::customers::accounts_import::RefusedRow;
 use crate::cli::output::{Out, count};
@@ -17,8 +18,10 @@ use crate::files::customer_rows::{Cells, ImportOptions, table_lines};
 use crate::proto::{PutInstrumentRequest, PutOpeningRequest};
 
 /// The columns that a file may have.
-const COLUMNS: [&str; 12] =
-    ["customer", "payer", "name", "amount", "currency", "due", "kind", "token", "iban", "holder", "mandate", "signed"];
+const COLUMNS: [&str; 16] = [
+    "customer", "payer", "name", "amount", "currency", "due", "kind", "token", "iban", "holder", "mandate", "signed",
+    "street", "postcode", "town", "country",
+];
 
 /// Customers whose rows are sent at once. Those of one go in the file's order, in which its instruments are tried.
 const CUSTOMERS_AT_ONCE: usize = 64;
@@ -37,13 +40,15 @@ struct Row {
     holder: String,
     mandate: String,
     signed: String,
+    /// Street, postcode, town and country.
+    address: [String; 4],
 }
 
 impl Row {
     fn new(mut cells: Cells) -> Row {
-        let [customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed] =
+        let [customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed, address @ ..] =
             COLUMNS.map(|column| cells.remove(column).unwrap_or_default());
-        Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed }
+        Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed, address }
     }
 }
 
@@ -130,7 +135,7 @@ impl ImportReport {
 
 /// Whether the row has changed anything.
 async fn send(client: &Client, row: Row) -> Result<bool, Error> {
-    let Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed } = row;
+    let Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed, address } = row;
     let is_instrument = [&kind, &token, &iban, &mandate].iter().any(|cell| !cell.is_empty());
     let is_opening = !amount.is_empty() || !due.is_empty();
     if !is_instrument && !is_opening {
@@ -144,7 +149,7 @@ async fn send(client: &Client, row: Row) -> Result<bool, Error> {
     if is_instrument {
         let (customer, payer, name) = (customer.clone(), payer.clone(), name.clone());
         let request = PutInstrumentRequest { customer, payer, name, kind, token, iban, holder, mandate, signed };
-        changed |= client.put_instrument(request).await?.verdict != "same";
+        changed |= instruments::put(client, request, address).await?.verdict != "same";
     }
     if is_opening {
         let request = PutOpeningRequest { customer, payer, name, amount, currency, due };

@@ -46,6 +46,27 @@ pub fn table_text(source: Source, options: &TableOptions, notes: &mut Vec<String
     with_line_feeds(text)
 }
 
+/// The text of an XML file. Valid UTF-8 wins over the declaration, which editors do not update. A file that is not in
+/// the encoding that it declares is read as Windows-1252 if it looks like that, as some banks' files do.
+pub(crate) fn xml_text(bytes: Vec<u8>) -> Result<String, String> {
+    let bytes = match String::from_utf8(bytes) {
+        Ok(text) => return Ok(text),
+        Err(error) => error.into_bytes(),
+    };
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(200)]);
+    let declaration = head.trim_start().strip_prefix("<?xml").and_then(|rest| rest.split("?>").next());
+    let label = declaration.and_then(|own| own.split_once("encoding")?.1.split(['"', '\'']).nth(1));
+    let encoding = match label.map(|label| Encoding::for_label(label.as_bytes()).ok_or(label)).transpose() {
+        Err(label) => return Err(format!("the encoding '{label}' is not supported; save the file as UTF-8")),
+        Ok(Some(encoding)) if encoding.output_encoding() != UTF_8 => encoding,
+        _ if could_be_western(&bytes) && bytes.utf8_chunks().all(|own| own.valid().is_ascii()) => WINDOWS_1252,
+        _ => UTF_8,
+    };
+    let wrong =
+        || format!("the file is not valid {}; download it from the bank again, or save it as UTF-8", encoding.name());
+    encoding.decode_without_bom_handling_and_without_replacement(&bytes).map(String::from).ok_or_else(wrong)
+}
+
 fn failed(error: io::Error) -> String {
     error.to_string()
 }

@@ -16,11 +16,13 @@ use tonic::{Request, Response, Status};
 
 use crate::api::wire;
 use crate::base::error::ApiError;
+use crate::drive::receivables::provider_book::change_tables;
 use crate::gate::caller::{self, Caller};
 use crate::gate::{audit, grant};
 use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AddToken, Change, TokenIds, TokenRow};
+use crate::tables::commerce::CommerceChange;
 
 /// How long a person's token lasts. A producer's has no end by default: one that stops is lost money.
 const LIFETIME_NS: i64 = 90 * DAY;
@@ -36,9 +38,6 @@ const LINK_DAYS: (u32, u32) = (7, 90);
 /// Links at once: half of all tokens, and few of them for one customer, so that others still get theirs.
 const LINKS_MAX: usize = 5_000;
 const CUSTOMER_LINKS_MAX: usize = 20;
-
-/// A page makes a dozen calls when it opens, and a link may reach anybody.
-const LINK_CALLS_PER_SECOND: u32 = 30;
 
 /// The service of access.
 pub struct AccessService(pub Arc<Context>);
@@ -80,6 +79,10 @@ impl AccessService {
     ) -> Result<Vec<Token>, ApiError> {
         let mut tokens = self.links(caller).await?;
         tokens.retain(|link| is_for(link, customer));
+        if self.0.meta.state().commerce().mail_since.is_some() {
+            let revoke = CommerceChange::RevokeMailLinks(wire::account_in(customer)?.to_string(), caller::now(&self.0));
+            change_tables(&self.0, &revoke).await?;
+        }
         audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
             .await?;
         Ok(tokens)
@@ -158,7 +161,7 @@ impl Access for AccessService {
         let seed = if seed.len() < SEED_BYTES_MIN { Secret::draw() } else { seed };
         let name = format!("link-{}", TokenText::of_seed(&seed, &self.0.secret.fingerprint()).id);
         let (roles, customers) = (vec![Role::Customer.into()], vec![customer]);
-        let grant = Grant { roles, customers, calls_per_second: LINK_CALLS_PER_SECOND, ..Grant::default() };
+        let grant = Grant { roles, customers, calls_per_second: caller::LINK_CALLS_PER_SECOND, ..Grant::default() };
         let lifetime = i64::from(if days == 0 { LINK_DAYS.0 } else { days }) * DAY;
         let NewToken { text, token } =
             self.add(&caller, (name, grant), &seed, Some(lifetime), None).await?.into_inner();

@@ -33,12 +33,14 @@ use crate::base::internal::{
     ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply,
     TransferLeadershipRequest,
 };
+use crate::base::internal::{FindPayersReply, FindPayersRequest};
 use crate::drive::moves::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
 use crate::replica::shard::outcomes_of;
 use crate::replica::{payment_recall, plain_folds};
 use crate::routing::context::Context;
+use crate::routing::payer_search;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
 use crate::routing::{directory, epochs, identity_check, numbers};
@@ -259,6 +261,10 @@ impl Internal for InternalService {
 
     async fn numbers(&self, request: Request<NumbersRequest>) -> Result<Response<NumbersReply>, Status> {
         Ok(Response::new(numbers::here(&self.0, request.into_inner()).await?))
+    }
+
+    async fn find_payers(&self, request: Request<FindPayersRequest>) -> Result<Response<FindPayersReply>, Status> {
+        Ok(Response::new(payer_search::here(&self.0, request.into_inner()).await?))
     }
 
     async fn roots(&self, request: Request<RootsRequest>) -> Result<Response<RootsPart>, Status> {

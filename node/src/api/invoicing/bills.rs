@@ -33,6 +33,7 @@ use super::issued::{
 };
 use super::overview;
 use super::papers;
+use super::payment_status::PaymentStatuses;
 use crate::api::customers::subscriptions;
 use crate::api::metering::usage_query;
 use crate::api::wire;
@@ -126,7 +127,7 @@ impl Bills for BillsService {
     }
 
     async fn show(&self, request: Request<ShowBillsRequest>) -> Result<Response<BillsReply>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = caller::split(request)?;
         let form = request.form();
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
@@ -154,14 +155,18 @@ impl Bills for BillsService {
             return Err(ApiError::Refused(nothing_issued(&read.view, &root, cycle, &request.number)).into());
         }
         let mut bills = Vec::with_capacity(found.len());
+        let mut statuses = PaymentStatuses::new(&self.0, &caller, &read.view, &root);
         for bill in &found {
-            bills.push(issued_with_profile(&read.view, &body_of(&self.0, &root, bill).await?, bill, form));
+            let body = body_of(&self.0, &root, bill).await?;
+            let mut out = issued_with_profile(&read.view, &body, bill, form);
+            statuses.add_to_bill(&mut out, bill, &body).await;
+            bills.push(out);
         }
         Ok(Response::new(self.reply(shard, &read, bills)))
     }
 
     async fn list(&self, request: Request<ListBillsRequest>) -> Result<Response<ListBillsReply>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = caller::split(request)?;
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
@@ -187,8 +192,11 @@ impl Bills for BillsService {
 
         let (page, next_page_token) = page(&found, token, rows).ok_or_else(|| wire::no_token(token))?;
         let mut bills = Vec::with_capacity(page.len());
+        let mut statuses = PaymentStatuses::new(&self.0, &caller, &read.view, &root);
         for bill in page {
-            bills.push(summary(&self.0, &root, bill).await?);
+            let mut out = summary(&self.0, &root, bill).await?;
+            statuses.add_to_summary(&mut out, bill).await;
+            bills.push(out);
         }
 
         // The last page has been through all months.

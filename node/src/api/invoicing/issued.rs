@@ -302,6 +302,7 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
         lines,
         body_hash: bill.envelope.body_hash.to_vec().into(),
         issued_at_ns: Some(bill.envelope.issued_at.0),
+        ..BillSummary::default()
     })
 }
 

@@ -11,6 +11,7 @@ pub(super) mod numbers;
 mod one_off;
 pub(super) mod overview;
 pub(super) mod papers;
+mod payment_status;
 mod requested_run;
 mod unpriced;
 mod void;

@@ -32,8 +32,7 @@ const PART_BYTES: usize = 1 << 20;
 
 /// The node's workers, for the client library.
 pub fn offload(context: &Context) -> Offload {
-    let workers = context.workers.clone();
-    Offload::to(move |job| workers.run(job))
+    context.offload()
 }
 
 /// One bill.

@@ -1,6 +1,7 @@
 //! SEPA files. A file's name is recorded first, then its payments are marked with it, and only then is it written from
 //! them. So no payment is in two files, and whoever has lost the answer asks again and gets the same bytes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_client::proto::{self, BankFile, ListPaymentsRequest, PutBankFileRequest};
@@ -9,14 +10,15 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::check_iban;
+use reckoner_shard::books::instrument::{PostalAddress, check_iban, is_in_eea};
 use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
-use reckoner_shard::books::payment::Direction;
+use reckoner_shard::books::payment::{Direction, Route};
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 
-use crate::bank::pain::{self, BankOrder, Creditor, FileKind};
+use crate::apply::upgrade::is_upgraded;
+use crate::bank::pain::{self, BankOrder, Creditor, FileKind, MandateAmendment};
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::drive::receivables::provider_book::change_tables;
@@ -24,10 +26,13 @@ use crate::gate::caller;
 use crate::peers::calls;
 use crate::routing::books;
 use crate::routing::context::Context;
-use crate::tables::commerce::{BankFileRow, CommerceChange};
+use crate::tables::commerce::{BankFileRow, CommerceChange, CommerceState};
 
 /// Payments of one file, about: banks take no more, and it is some 40 MB.
 const PAYMENTS_MAX: u32 = 50_000;
+
+/// Payers that a message names.
+const NAMED_PAYERS_MAX: usize = 20;
 
 /// Slots that are asked at once.
 const ROUND_SLOTS: u32 = 64;
@@ -62,6 +67,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     }
     let (mut more, mut again) = (false, true);
     if !row.is_complete {
+        check_addresses(context, &name, &iban, kind).await?;
         let marked;
         (marked, more) = fill(context, &name, &row, direction).await?;
 
@@ -75,9 +81,15 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     }
 
     let payments = payments_of(context, &name).await?;
+    let state = context.meta.state();
     let write = move || {
-        let orders: Vec<BankOrder> = payments.iter().map(order_of).collect::<Option<_>>()?;
         let (creditor, made_at) = (Creditor { name: creditor, iban, bic, id }, i128::from(row.made_at.0));
+        let order = |payment: &proto::Payment| {
+            let debit = payment.debit.as_ref().filter(|_| row.has_amendments && kind == FileKind::Debits);
+            let amendment = debit.map(|own| amendment_of(own, &creditor, state.commerce())).unwrap_or_default();
+            order_of(payment, amendment)
+        };
+        let orders: Vec<BankOrder> = payments.iter().map(order).collect::<Option<_>>()?;
         let made_at = jiff::Timestamp::from_nanosecond(made_at).ok()?;
         let xml = if orders.is_empty() { String::new() } else { pain::write(&name, kind, made_at, &creditor, &orders) };
         let sum = Money(orders.iter().map(|own| own.amount).sum()).digits(Currency::new("EUR").ok()?);
@@ -142,7 +154,8 @@ async fn register(
 
     let creditor = Some([creditor.name, creditor.iban, creditor.bic, creditor.id]);
     let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));
-    let row = BankFileRow { is_paybacks, made_at, creditor, is_complete: false };
+    let row =
+        BankFileRow { is_paybacks, made_at, creditor, is_complete: false, has_amendments: is_upgraded(context).await };
     change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
     let row = context.meta.state().commerce().files.get(&request.name).cloned();
     row.ok_or_else(|| ApiError::unavailable("the record of this SEPA file has not reached this node yet; try again"))
@@ -171,7 +184,45 @@ async fn fill(
     Ok((PAYMENTS_MAX - room, !slots.is_empty()))
 }
 
-fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
+/// A creditor outside the European Economic Area needs every debtor's address, or its bank rejects the whole file.
+async fn check_addresses(context: &Arc<Context>, file: &str, iban: &str, kind: FileKind) -> Result<(), ApiError> {
+    if kind == FileKind::Paybacks || is_in_eea(iban) {
+        return Ok(());
+    }
+    let request = ListPaymentsRequest { state: "planned".to_owned(), ..ListPaymentsRequest::default() };
+    let planned = context.client.all_payments(request).await.map_err(ApiError::of_client)?;
+    let is_incomplete = |own: &&proto::Payment| {
+        own.route == Route::Bank.word()
+            && own.direction == "in"
+            && own.debit.as_ref().is_none_or(|own| own.town.is_empty())
+    };
+    let payers: BTreeSet<&str> = planned.iter().filter(is_incomplete).map(|own| own.payer.as_str()).collect();
+    if payers.is_empty() {
+        return Ok(());
+    }
+    if payments_of(context, file).await?.is_empty() {
+        change_tables(context, &CommerceChange::DropFile(file.to_owned())).await?;
+    }
+    let first: Vec<&str> = payers.iter().copied().take(NAMED_PAYERS_MAX).collect();
+    Err(ApiError::invalid(format!(
+        "your account is outside the European Economic Area, so SEPA requires each debtor's address, and the mandates of \
+         {} of the payers have none ({}); repeat their 'instruments add' with --town and --country, or remove the mandates",
+        payers.len(),
+        first.join(", ")
+    )))
+}
+
+fn amendment_of(debit: &proto::DebitDetails, creditor: &Creditor, commerce: &CommerceState) -> MandateAmendment {
+    let before = commerce.files.get(&debit.previous_file).and_then(|own| own.creditor.as_ref());
+    let changed = |field: usize, now: &str| before.map(|own| own[field].clone()).filter(|own| own != now);
+    MandateAmendment {
+        is_other_account: debit.is_other_account,
+        creditor_name: changed(0, &creditor.name),
+        creditor_id: changed(3, &creditor.id),
+    }
+}
+
+fn order_of(payment: &proto::Payment, amendment: MandateAmendment) -> Option<BankOrder> {
     let account = payment.account.as_ref()?;
     let mandate = account.signed.parse().ok().map(|signed| (account.mandate.clone(), signed));
     let payer = payment.payer.parse().ok()?;
@@ -185,5 +236,12 @@ fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
         iban: account.iban.clone(),
         mandate: mandate.filter(|_| payment.direction == "in"),
         text: if payment.of.is_empty() { cited.join(" ") } else { format!("refund of {}", payment.of) },
+        address: payment.debit.clone().filter(|own| !own.town.is_empty()).map(|own| PostalAddress {
+            street: own.street.into(),
+            postcode: own.postcode.into(),
+            town: own.town.into(),
+            country: own.country.into(),
+        }),
+        amendment,
     })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckoner_client::proto;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::{Instrument, Means};
+use reckoner_shard::books::instrument::{Instrument, Means, PostalAddress};
 use reckoner_shard::books::payment::Payment;
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::books_query::PayerBooks;
@@ -151,7 +151,26 @@ pub fn payment_out(customer: &AccountId, payer: &AccountId, payment: &Payment) -
         of: text(payment.of),
         entries: payment.entries.iter().map(|entry| entry.id.to_string()).collect(),
         account: None,
+        disputed: text(
+            Some(payment.withheld()).filter(|part| !part.is_zero()).map(|part| part.digits(payment.currency)),
+        ),
+        provider_id: text(payment.provider_id.as_ref()),
+        debit: None,
     }
+}
+
+/// `None` unless the payment has a bank account.
+pub fn debit_out(payment: &Payment, previous: Option<&Payment>) -> Option<proto::DebitDetails> {
+    let account = payment.account()?;
+    let part = |field: fn(&PostalAddress) -> &str| text(account.address.as_ref().map(field));
+    Some(proto::DebitDetails {
+        street: part(|own| &own.street),
+        postcode: part(|own| &own.postcode),
+        town: part(|own| &own.town),
+        country: part(|own| &own.country),
+        previous_file: text(previous.and_then(|own| own.file.as_ref())),
+        is_other_account: previous.and_then(Payment::account).is_some_and(|own| own.iban != account.iban),
+    })
 }
 
 fn instrument_out(instrument: &Instrument, today: Day) -> proto::Instrument {
@@ -166,5 +185,14 @@ pub fn means_out(means: &Means) -> proto::Instrument {
     let Means::Account(account) = means else { return own };
     let (mandate, signed) =
         account.mandate.as_ref().map(|(id, day)| (id.to_string(), day.to_string())).unwrap_or_default();
-    proto::Instrument { iban: account.iban.to_string(), holder: account.holder.to_string(), mandate, signed, ..own }
+    let parts = account.address.iter().flat_map(|own| [&*own.street, &own.postcode, &own.town, &own.country]);
+    let address = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
+    proto::Instrument {
+        iban: account.iban.to_string(),
+        holder: account.holder.to_string(),
+        mandate,
+        signed,
+        address,
+        ..own
+    }
 }

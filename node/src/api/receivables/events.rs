@@ -130,16 +130,10 @@ impl Events for EventsService {
     async fn replay(&self, request: Request<ReplayRequest>) -> Reply<Endpoint> {
         let ReplayRequest { name, from } = request.into_inner();
         let row = self.endpoint(&name).await?;
-        let state = self.0.meta.state();
-        let is_generation = |text: &str| text.parse().is_ok_and(|own| state.commerce().has_generation(own));
-        let (slot, from) = match from.split('_').collect::<Vec<_>>()[..] {
-            ["evt", slot, generation, number] if is_generation(generation) => {
-                slot.parse().ok().filter(|slot| *slot < SLOTS).zip(number.parse().ok())
-            }
-            _ => None,
-        }
-        .ok_or_else(|| ApiError::invalid("`from` must be the ID of an event in this cluster, such as evt_17_1_5"))?;
-        books::change(&self.0, (Slot(slot), SlotAction::Replay { endpoint: row.id, from })).await?;
+        let (slot, from) = position_of(&self.0, &from).ok_or_else(|| {
+            ApiError::invalid("`from` must be the ID of an event in this cluster, such as evt_17_1_5")
+        })?;
+        books::change(&self.0, (slot, SlotAction::Replay { endpoint: row.id, from })).await?;
         Ok(Response::new(endpoint_out(&name, &row)))
     }
 
@@ -175,6 +169,18 @@ impl Events for EventsService {
 
     async fn list_watches(&self, request: Request<ListWatchesRequest>) -> Reply<WatchesReply> {
         self.watches(&request.into_inner().customer, None).await
+    }
+}
+
+/// The slot and the number in an event's id.
+pub(super) fn position_of(context: &Context, id: &str) -> Option<(Slot, u64)> {
+    let state = context.meta.state();
+    let is_generation = |text: &str| text.parse().is_ok_and(|own| state.commerce().has_generation(own));
+    match id.split('_').collect::<Vec<_>>()[..] {
+        ["evt", slot, generation, number] if is_generation(generation) => {
+            slot.parse().ok().filter(|slot| *slot < SLOTS).map(Slot).zip(number.parse().ok())
+        }
+        _ => None,
     }
 }
 

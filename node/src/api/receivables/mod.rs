@@ -2,11 +2,15 @@
 
 mod bank_files;
 pub(super) mod books_wire;
+mod checkouts;
 mod cited_numbers;
+pub(super) mod collection;
 pub(super) mod events;
+mod failed_mail;
 mod intake;
 pub(super) mod payments;
 mod reconcile;
 mod remittance;
 mod statements;
+mod transfer_batches;
 mod work;

@@ -39,7 +39,12 @@ pub struct PaymentsService(pub Arc<Context>);
 type Reply<T> = Result<Response<T>, Status>;
 
 impl PaymentsService {
-    async fn change(&self, caller: &Caller, (customer, payer): (&str, &str), action: PayerAction) -> Reply<PayerReply> {
+    pub(super) async fn change(
+        &self,
+        caller: &Caller,
+        (customer, payer): (&str, &str),
+        action: PayerAction,
+    ) -> Reply<PayerReply> {
         let (context, (root, payer)) = (&self.0, payer_in(customer, payer)?);
         let change = books::of_payer(&root, &payer, action);
 
@@ -103,11 +108,15 @@ impl Payments for PaymentsService {
         let latest = reckoner_shard::books::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
-            let next = "set `payment_provider` on every node (for testing, use 'reckoner sandbox')";
+            let next =
+                "set `stripe_key_file` or `payment_provider` on every node (for testing, use 'reckoner sandbox')";
             return Err(ApiError::invalid(format!(
                 "cannot add a card because no payment provider is configured; {next}"
             ))
             .into());
+        }
+        if let (Means::Card { token }, Some(provider)) = (&means, &self.0.provider) {
+            provider.check_token(token).map_err(ApiError::invalid)?;
         }
         let action = PayerAction::PutInstrument { name: name_in("name", &own.name)?, means };
         self.change(&caller, (&own.customer, &own.payer), action).await
@@ -246,7 +255,7 @@ fn word(field: &str, text: &str) -> Result<Option<Box<str>>, ApiError> {
     Ok(optional::<String>(field, text)?.map(Into::into))
 }
 
-fn name_in(field: &str, text: &str) -> Result<Box<str>, ApiError> {
+pub(super) fn name_in(field: &str, text: &str) -> Result<Box<str>, ApiError> {
     Ok(needed::<String>(field, text)?.into())
 }
 
@@ -273,11 +282,16 @@ fn items_in(items: Vec<String>) -> Result<Vec<String>, ApiError> {
 }
 
 /// A field that the kind does not have is refused, for somebody means something by it.
-fn means_in(own: &PutInstrumentRequest) -> Result<Means, ApiError> {
+pub(super) fn means_in(own: &PutInstrumentRequest) -> Result<Means, ApiError> {
     let (has_account, has_mandate) = (own.iban.len() + own.holder.len() > 0, own.mandate.len() + own.signed.len() > 0);
     let account = |mandate| {
         let iban = needed::<String>("iban", &own.iban)?.replace(' ', "").to_ascii_uppercase().into();
-        Ok(Means::Account(Box::new(BankAccount { iban, holder: name_in("holder", &own.holder)?, mandate })))
+        Ok(Means::Account(Box::new(BankAccount {
+            iban,
+            holder: name_in("holder", &own.holder)?,
+            mandate,
+            address: None,
+        })))
     };
     match (own.kind.as_str(), !own.token.is_empty(), has_account, has_mandate) {
         ("card", _, false, false) => Ok(Means::Card { token: own.token.as_str().into() }),

@@ -46,7 +46,7 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     loop {
         let page = provider_book::read_page(context, context.meta.state().commerce().book_read).await?;
         (reply.read, reply.taken_in) = (reply.read + page.read, reply.taken_in + page.taken_in);
-        if page.read == 0 {
+        if !page.has_more {
             break;
         }
     }
@@ -80,7 +80,7 @@ async fn take_in_file(
     let changes =
         orders.iter().map(|order| take_in(&name, kind, order)).collect::<Result<_, _>>().map_err(unreadable)?;
     let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));
-    let row = BankFileRow { is_paybacks, made_at, creditor: None, is_complete: true };
+    let row = BankFileRow { is_paybacks, made_at, creditor: None, is_complete: true, has_amendments: false };
     change_tables(context, &CommerceChange::PutFile(name.clone(), row)).await?;
 
     // The tables remember a file until all of it is in, since the call that resumes need not name it.
@@ -104,7 +104,12 @@ async fn take_in_file(
 fn take_in(file: &str, kind: FileKind, order: &BankOrder) -> anyhow::Result<BooksChange> {
     let (id, day) = (order.id.parse()?, Day::of(Timestamp::of_date(order.day)?));
     let direction = if kind == FileKind::Debits { Direction::In } else { Direction::Out };
-    let account = BankAccount { iban: order.iban.as_str().into(), holder: order.holder.as_str().into(), mandate: None };
+    let account = BankAccount {
+        iban: order.iban.as_str().into(),
+        holder: order.holder.as_str().into(),
+        mandate: None,
+        address: None,
+    };
     let payment = Payment {
         route: Route::Bank,
         is_taken_in: true,

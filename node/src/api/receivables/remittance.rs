@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use reckoner_client::proto::{ListPayersRequest, Opening, Payment};
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
@@ -16,9 +17,7 @@ use super::cited_numbers::CitedNumbers;
 use crate::bank::camt::StatementEntry;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
-
-/// Accounts that are looked up in one call.
-const RESOLVED_MAX: usize = 500;
+use crate::routing::payer_search::{self, PayersByKey, name_key};
 
 /// Names that are tried for one text.
 const READINGS_MAX: usize = 200;
@@ -36,7 +35,7 @@ pub type OpeningsByNumber = BTreeMap<Vec<String>, Vec<Opening>>;
 /// payers finds none, and one without an invoice number finds what `otherwise` does.
 pub fn bills_numbered(
     entry: &StatementEntry,
-    (numbers, payers): (&CitedNumbers, &BTreeMap<String, AccountId>),
+    (numbers, payers): (&CitedNumbers, &PayersByKey),
     openings: &OpeningsByNumber,
     otherwise: impl FnOnce() -> Option<CitedBills>,
 ) -> Option<CitedBills> {
@@ -44,8 +43,8 @@ pub fn bills_numbered(
     let Some(first) = bills.first() else { return otherwise() };
     let (root, payer) = payer_in(&first.customer, &first.payer).ok()?;
     let (ids, old) = (ids_cited(&rest, payers), openings_named(&rest, openings));
-    let others = ids.iter().map(|own| &own.0).chain(old.iter().map(|own| &own.payer));
-    if bills.iter().map(|own| &own.payer).chain(others).any(|own| *own != first.payer) {
+    let others = ids.iter().map(|own| own.0.1.as_str()).chain(old.iter().map(|own| own.payer.as_str()));
+    if bills.iter().map(|own| own.payer.as_str()).chain(others).any(|own| own != first.payer) {
         return None;
     }
 
@@ -60,7 +59,7 @@ pub fn bills_numbered(
 pub fn bills_meant(
     entry: &BankEntry,
     text: &str,
-    payers: &BTreeMap<String, AccountId>,
+    payers: &PayersByKey,
     openings: &OpeningsByNumber,
 ) -> Option<CitedBills> {
     let old = openings_cited(entry, text, openings);
@@ -79,36 +78,32 @@ pub fn bills_meant(
     Some(((root, payer), items))
 }
 
-/// The payer and the position of each bill id in a text.
-fn ids_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Vec<(String, u64)> {
+/// The customer, the payer and the position of each bill id in a text. A name that may mean two payers gives both.
+fn ids_cited<'p>(text: &str, payers: &'p PayersByKey) -> Vec<(&'p (AccountId, AccountId), u64)> {
     let known = |(name, number): (String, u64)| {
-        spellings(&name).into_iter().filter(|own| payers.contains_key(own)).map(move |own| (own, number))
+        payers.get(&name_key(&name)).into_iter().flatten().map(move |own| (own, number))
     };
-    let mut bills: Vec<(String, u64)> = bills_named(text).into_iter().flat_map(known).collect();
+    let mut bills: Vec<_> = bills_named(text).into_iter().flat_map(known).collect();
     bills.dedup();
     bills
 }
 
 /// Our own bills that a text names, where they are of one payer.
-pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
+pub fn bills_cited(text: &str, payers: &PayersByKey) -> Option<CitedBills> {
     let bills = ids_cited(text, payers);
-    let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
-    let payer = name.parse().ok()?;
-    let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
-    Some(((payers[name].clone(), payer), items))
+    let (names, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
+    Some(((*names).clone(), bills.iter().map(|(_, number)| bill_number(&names.1, *number)).collect()))
 }
 
-/// Banks change the case of what they pass on, so `ZED` may have been `zed` or `Zed`, also where there is a `ZED`.
-/// SEPA has no `_`, so they write a hyphen or a space for it.
-fn spellings(name: &str) -> BTreeSet<String> {
-    [name.to_owned(), name.replace(['-', ' '], "_")].iter().flat_map(|own| cases(own)).collect()
-}
-
-fn cases(name: &str) -> [String; 4] {
-    let lower = name.to_lowercase();
-    let capital = |word: &str| word.chars().take(1).flat_map(char::to_uppercase).chain(word.chars().skip(1)).collect();
-    let each_word = lower.split_inclusive(' ').map(capital).collect::<Vec<String>>().concat();
-    [name.to_owned(), capital(&lower), each_word, lower]
+/// The reading of an entry's text that cites the most bills, or the first of several. Readings that cite different
+/// payers find none.
+pub fn best_reading(
+    entry: &StatementEntry,
+    cited: impl Fn(&StatementEntry) -> Option<CitedBills>,
+) -> Option<CitedBills> {
+    let all: Vec<CitedBills> = entry.readings().filter_map(|own| cited(&own)).collect();
+    let is_clear = all.windows(2).all(|two| two[0].0 == two[1].0);
+    all.into_iter().filter(|_| is_clear).min_by_key(|(_, items)| Reverse(items.len()))
 }
 
 /// Leaves out those whose number any text may have.
@@ -222,26 +217,12 @@ fn bills_named(text: &str) -> Vec<(String, u64)> {
     readings
 }
 
-/// The customers of the accounts that the texts may name.
-pub async fn payers_named(
-    context: &Context,
-    entries: &[StatementEntry],
-) -> Result<BTreeMap<String, AccountId>, ApiError> {
+/// The payers that the texts may name.
+pub async fn payers_named(context: &Arc<Context>, entries: &[StatementEntry]) -> Result<PayersByKey, ApiError> {
     let foreign =
         entries.iter().filter(|own| own.end_to_end.as_deref().is_none_or(|id| id.parse::<PaymentId>().is_err()));
-    let names: BTreeSet<String> = foreign
-        .flat_map(|own| bills_named(&own.text))
-        .flat_map(|(name, _)| spellings(&name))
-        .filter(|name| AccountId::new(name).is_ok())
-        .collect();
-    let mut payers = BTreeMap::new();
-    for names in names.into_iter().collect::<Vec<_>>().chunks(RESOLVED_MAX) {
-        for own in context.client.resolve(names.to_vec(), true).await.map_err(ApiError::of_client)?.accounts {
-            let root = own.memberships.last().and_then(|latest| latest.customer.parse().ok());
-            payers.extend(root.map(|root| (own.account, root)));
-        }
-    }
-    Ok(payers)
+    let keys = foreign.flat_map(|own| bills_named(&own.text)).map(|(name, _)| name_key(&name));
+    payer_search::find(context, keys.filter(|key| !key.is_empty()).collect()).await
 }
 
 #[cfg(test)]
@@ -250,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_text_finds_a_payer_where_it_can_mean_only_one() {
-        let payers = [
+        let names = [
             "Zed",
             "zed",
             "north",
@@ -264,8 +245,14 @@ mod tests {
             "x-y",
             "x_y",
             "acme_eu",
-        ]
-        .map(|name| (name.to_owned(), name.parse().unwrap()));
+            "cus_AbC123",
+            "Müller & Söhne GmbH",
+            "Яндекс",
+        ];
+        let mut payers = PayersByKey::new();
+        for name in names {
+            payers.entry(name_key(name)).or_default().insert((name.parse().unwrap(), name.parse().unwrap()));
+        }
         for (text, found) in [
             ("Zed-0001", ""),
             ("Invoice GLOBEX-0001", ""),
@@ -275,6 +262,9 @@ mod tests {
             ("x-y-0001", ""),
             ("ACME EU-0001 acme-eu-0002", "acme_eu-0001 acme_eu-0002"),
             ("ZED-0001", ""),
+            ("INVOICE CUS ABC123-0001", "cus_AbC123-0001"),
+            ("MUELLER + SOEHNE GMBH-0007", "Müller & Söhne GmbH-0007"),
+            ("ЯНДЕКС-0002", "Яндекс-0002"),
             ("Invoice ACME-0002, acme-0001.", "acme-0002 acme-0001"),
             ("ac me-0001", "acme-0001"),
             ("for north-0001", "north-0001"),
@@ -282,7 +272,7 @@ mod tests {
             ("far north-0001", ""),
             ("acme-0001 zed-0001", ""),
         ] {
-            let items = bills_cited(text, &payers.clone().into()).map(|(_, items)| items.join(" "));
+            let items = bills_cited(text, &payers).map(|(_, items)| items.join(" "));
             assert_eq!(items.unwrap_or_default(), found, "{text}");
         }
     }

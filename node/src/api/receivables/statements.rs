@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::civil::Date;
 use reckoner_client::proto::{
     self, ImportStatementReply, ImportStatementRequest, ListPaymentsRequest, PlaceEntryRequest,
 };
-use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::{PayerAction, SlotAction};
@@ -23,12 +24,14 @@ use super::books_wire::{needed, payer_in};
 use super::cited_numbers::CitedNumbers;
 use super::intake;
 use super::remittance::{self, CitedBills, OpeningsByNumber};
+use super::transfer_batches;
 use crate::bank::camt::{self, StatementEntry};
 use crate::bank::pain;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
+use crate::routing::payer_search::PayersByKey;
 use crate::routing::shard_client::{self, Freshness};
 
 /// Entries that are finished before the next are begun, so that an import that breaks off leaves few half booked.
@@ -57,8 +60,9 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
     // Reversals come last, since what they take back may be in the same file.
-    let payers = remittance::payers_named(context, &read).await?;
-    let numbers = CitedNumbers::find(context, &read).await?;
+    let readings: Vec<StatementEntry> = read.iter().flat_map(StatementEntry::readings).collect();
+    let payers = remittance::payers_named(context, &readings).await?;
+    let numbers = CitedNumbers::find(context, &readings).await?;
     let decided = decide(context, &read, entries, (&numbers, &payers)).await?.into_iter().zip(&read);
     let (reversals, others): (Vec<_>, Vec<_>) = decided
         .partition(|(booking, own)| booking.entry.placement.is_none() && own.amount < 0 && own.return_code.is_some());
@@ -75,8 +79,10 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
             }
             _ => None,
         };
-        let by_id = || remittance::bills_cited(&own.text, &payers);
-        let cited = remittance::bills_numbered(own, (&numbers, &payers), &OpeningsByNumber::new(), by_id);
+        let cited = remittance::best_reading(own, |own| {
+            let by_id = || remittance::bills_cited(&own.text, &payers);
+            remittance::bills_numbered(own, (&numbers, &payers), &OpeningsByNumber::new(), by_id)
+        });
         let found = match cited.or_else(of_transfer) {
             Some(bills) => remittance::payment_reversed(context, (own, &entry.id), bills, &taken).await?,
             None => None,
@@ -97,7 +103,7 @@ async fn decide(
     context: &Arc<Context>,
     read: &[StatementEntry],
     entries: Vec<BankEntry>,
-    (numbers, payers): (&CitedNumbers, &BTreeMap<String, AccountId>),
+    (numbers, payers): (&CitedNumbers, &PayersByKey),
 ) -> Result<Vec<PlacedEntry>, ApiError> {
     let is_transfer = |own: &StatementEntry| own.amount > 0 && own.return_code.is_none();
     let mut openings = OpeningsByNumber::new();
@@ -107,23 +113,36 @@ async fn decide(
 
     let mut bookings = Vec::with_capacity(read.len());
     for (own, entry) in read.iter().zip(entries) {
-        let batch = match own.batch.as_deref().and_then(pain::batch_of) {
-            Some((file, day)) => to_batch(context, &entry, &file, Some(day.to_string())).await?,
-            None => None,
+        let mut batch = None;
+        for (file, day) in batches_cited(context, own) {
+            batch = batch.or(to_batch(context, &entry, &file, Some(day.to_string())).await?);
+        }
+        let cited = |own: &StatementEntry| {
+            let by_id = || remittance::bills_meant(&entry, &own.text, payers, &openings);
+            remittance::bills_numbered(own, (numbers, payers), &openings, by_id)
         };
-        let by_id = || remittance::bills_meant(&entry, &own.text, payers, &openings);
         bookings.push(match (own.end_to_end.as_deref().and_then(|id| id.parse().ok()), batch) {
             (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
             (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
             (None, None) if !is_transfer(own) => without_payer(entry, None),
-            (None, None) => match remittance::bills_numbered(own, (numbers, payers), &openings, by_id) {
+            (None, None) => match remittance::best_reading(own, cited) {
                 Some(bills) => to_payer(entry, bills),
                 None => without_payer(entry, None),
             },
         });
     }
     Ok(bookings)
+}
+
+/// The files and days of the batches that an entry names, in whatever case.
+fn batches_cited(context: &Context, entry: &StatementEntry) -> BTreeSet<(String, Date)> {
+    let state = context.meta.state();
+    let of_ours = |(name, day): (String, Date)| {
+        let files = state.commerce().files.keys().filter(move |own| own.eq_ignore_ascii_case(&name));
+        files.map(move |own| (own.clone(), day))
+    };
+    entry.batch.iter().chain(&entry.batches_in_text).filter_map(|id| pain::batch_of(id)).flat_map(of_ours).collect()
 }
 
 async fn import_all(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<ImportResult>, ApiError> {
@@ -267,7 +286,7 @@ async fn book(
     let decided: Vec<usize> = (0..results.len()).filter(|at| results[*at] == Ok(Done::Changed)).collect();
 
     let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
-    let mut booked = books::change_all(context, changes).await?.into_iter();
+    let mut booked = transfer_batches::change_all(context, changes).await?.into_iter();
     let (mut ends, mut finishes) = (Vec::with_capacity(decided.len()), BTreeMap::new());
     for at in decided {
         let own: Vec<_> = booked.by_ref().take(bookings[at].changes.len()).collect();

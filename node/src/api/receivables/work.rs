@@ -12,14 +12,15 @@ use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::books::bank_entry::EntryStage;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::PaymentId;
+use reckoner_shard::books::mail::MAIL_LANE;
 use reckoner_shard::books::page::{PageId, RECENT_DAYS};
 use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
 use reckoner_shard::books::payer_table::PayerKey;
-use reckoner_shard::books::payment::PaymentState;
+use reckoner_shard::books::payment::{Direction, PaymentState};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
-use super::books_wire::{PAGE_ROWS, first_slot, means_out, optional, payment_out, slots_from, token_after};
+use super::books_wire::{PAGE_ROWS, debit_out, first_slot, means_out, optional, payment_out, slots_from, token_after};
 use crate::api::invoicing::numbers;
 use crate::bank::span::{self, KnownSpan};
 use crate::base::error::ApiError;
@@ -40,7 +41,7 @@ const PAGE_PAYERS: usize = 100_000;
 const EVER: Timestamp = Timestamp(i64::MAX);
 
 /// Which payers a list is of, and how much of their past.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 struct PayerScope {
     /// Only those of the customer with this slot and number.
     home: Option<(Slot, u32)>,
@@ -48,6 +49,8 @@ struct PayerScope {
     queue: Option<Queue>,
     /// With the payments that have left memory since this day.
     pages_from: Option<Day>,
+    /// With all payments of the payers that have a debit in this file, if their previous debits may have left memory.
+    debits_of: Option<(String, Timestamp)>,
 }
 
 pub async fn payments(
@@ -60,8 +63,9 @@ pub async fn payments(
     if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
         return Err(ApiError::invalid(format!("`state` must be one of {}", PaymentState::WORDS.join(", "))));
     }
-    let shows_accounts =
-        !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+    let is_billing = caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+    let (shows_accounts, shows_debits) =
+        (is_billing && !file.is_empty(), is_billing && (!file.is_empty() || state == "planned"));
 
     // Only payments that have ended leave memory, and those of a file no sooner than some weeks after it.
     if !file.is_empty() {
@@ -73,7 +77,8 @@ pub async fn payments(
         () if file.is_empty() => Some(Day(0)),
         () => made_at.map(|at| Day::of(at).plus(RECENT_DAYS - 2)),
     };
-    let scope = PayerScope { home: id.map(PaymentId::home), queue: None, pages_from };
+    let debits_of = made_at.filter(|_| shows_debits).map(|at| (file.clone(), at));
+    let scope = PayerScope { home: id.map(PaymentId::home), queue: None, pages_from, debits_of };
 
     let rows_of = move |customer: &AccountId, name: &AccountId, payer: Payer| {
         let payments =
@@ -81,7 +86,9 @@ pub async fn payments(
         let payments = payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file));
         let rows = payments.filter(|own| id.is_none_or(|id| own.id == id)).map(|own| {
             let account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
-            Payment { account, ..payment_out(customer, name, own) }
+            let debit =
+                shows_debits.then(|| debit_out(own, made_at.and_then(|at| payer.previous_debit(own, at)))).flatten();
+            Payment { account, debit, ..payment_out(customer, name, own) }
         });
         rows.collect()
     };
@@ -109,7 +116,7 @@ pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpening
 async fn page_of_payers<Row: Send + 'static>(
     context: &Arc<Context>,
     token: &str,
-    PayerScope { home, queue, pages_from }: PayerScope,
+    PayerScope { home, queue, pages_from, debits_of }: PayerScope,
     rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + Sync + 'static,
 ) -> Result<(Vec<Row>, String), ApiError> {
     let (view, slots) = slots_from(context, home.map_or(first_slot(token), |(slot, _)| Ok(slot.0))?).await?;
@@ -125,10 +132,13 @@ async fn page_of_payers<Row: Send + 'static>(
         // Most lists need no page.
         let is_wanted = |page: &PageId| pages_from.is_some_and(|day| page.0 >= day);
         let mut stored = BTreeMap::new();
-        if data.books.pages.iter().any(|(page, _)| is_wanted(page)) {
+        if data.books.pages.iter().any(|(page, _)| debits_of.is_some() || is_wanted(page)) {
+            let wanted_pages = |payer: PackedPayer<'_>| match (&debits_of, payer.pages()) {
+                (Some(file), all) if all.iter().any(is_wanted) || lacks_previous_debit(payer, file) => all,
+                (_, all) => all.into_iter().filter(is_wanted).collect(),
+            };
             let payers = data.books.payers(None).filter(|(key, _)| is_meant(key));
-            let pages = payers.map(|(key, own)| (key.clone(), own.pages().into_iter().filter(is_wanted).collect()));
-            let pages: Vec<_> = pages.collect();
+            let pages: Vec<_> = payers.map(|(key, own)| (key.clone(), wanted_pages(own))).collect();
             stored = payment_pages::read(context, data, &pages).await?;
         }
 
@@ -156,6 +166,16 @@ async fn page_of_payers<Row: Send + 'static>(
         }
     }
     Ok((rows, token))
+}
+
+fn lacks_previous_debit(payer: PackedPayer<'_>, (file, made_at): &(String, Timestamp)) -> bool {
+    if payer.pages().is_empty() {
+        return false;
+    }
+    let payer = payer.unpack();
+    let mut debits =
+        payer.payments.iter().filter(|own| own.direction == Direction::In && own.file.as_deref() == Some(file));
+    debits.any(|own| payer.previous_debit(own, *made_at).is_none())
 }
 
 /// A page of work. What concerns many slots alike is told once, so the token lists what has been.
@@ -314,6 +334,14 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         tasks.push((None, task("unplaced", &*entry.id, detail)));
     }
 
+    if !data.books.failed_mail.all().is_empty() {
+        let detail = "some emails to customers could not be sent; see 'mail list'";
+        tasks.push((Some("mail".to_owned()), task("mail", "", detail)));
+    }
+    if let Some(failure) = data.books.feed.lanes.get(&MAIL_LANE).and_then(|lane| lane.failure.as_ref()) {
+        let detail = format!("the SMTP server accepts no email: {}; the emails are kept and retried", failure.why);
+        tasks.push((Some("smtp".to_owned()), task("mail", "smtp_server", detail)));
+    }
     for (name, endpoint) in &commerce.endpoints {
         let Some(lane) = data.books.feed.lanes.get(&endpoint.id) else { continue };
         let failure = lane.failure.as_ref().filter(|own| now.0 - own.since.0 >= LATE_AFTER);
@@ -345,7 +373,8 @@ mod tests {
         let mut commerce = CommerceState::default();
         for (name, is_complete) in [("monday", false), ("tuesday", true)] {
             let creditor = Some(Default::default());
-            let row = BankFileRow { is_paybacks: true, made_at: Timestamp(0), creditor, is_complete };
+            let row =
+                BankFileRow { is_paybacks: true, made_at: Timestamp(0), creditor, is_complete, has_amendments: false };
             commerce.files.insert(name.to_owned(), row);
         }
         let [task] = &of_cluster(&commerce)[..] else { panic!("one file is work") };

@@ -1,8 +1,12 @@
 //! Reports over all customers. Each node computes the parts for the slots that it has, and one node joins them.
 
+mod ageing;
 mod bills_part;
 mod effect_part;
 mod effect_totals;
+mod open_invoices;
+pub mod receivables;
+mod revenue;
 pub mod service;
 mod slots;
 mod summary_part;

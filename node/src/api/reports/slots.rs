@@ -29,6 +29,9 @@ const TOP: (u32, u32) = (10, 100);
 /// An exception counts as so many plain customers: it is computed by itself.
 const EXCEPTION_WEIGHT: usize = 20;
 
+/// Customers of one part of a report that reads only ledgers: about a tenth of a second of work.
+pub const LEDGER_PART_CUSTOMERS: usize = 200_000;
+
 /// How long one customer may take. The largest hierarchies need a few seconds for each bill.
 pub const CUSTOMER_PATIENCE: Duration = Duration::from_secs(60);
 

@@ -12,9 +12,11 @@ use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{MINUTE, Timestamp};
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::ledger::PaymentId;
+use reckoner_shard::books::mail::MAIL_LANE;
 use reckoner_shard::machine::books_query::{BooksQuestion, WatchedSlot};
 use reckoner_shard::machine::command::{CommandOutcome, Done};
 use tokio::task::JoinHandle;
@@ -22,22 +24,31 @@ use tokio::time::{Instant, sleep};
 
 use super::errands;
 use super::errands::OpenErrands;
+use super::mail_delivery;
 use super::provider_book;
+use super::revenue;
 use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks;
 use super::webhooks::FailureStreak;
+use crate::apply::upgrade::is_upgraded;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::replica::payment_recall;
 use crate::replica::shard::Shard;
 use crate::routing::books;
 use crate::routing::context::Context;
-use crate::tables::commerce::EndpointStatus;
+use crate::tables::commerce::{CommerceChange, EndpointStatus};
 
 /// Slots whose looks share an entry.
 const LOOKS_MAX: usize = 8;
 
 /// Lanes of one endpoint and shard at once. An endpoint that hangs so leaves the others theirs.
 const LANES_MAX: usize = 8;
+
+/// Slots of one shard that send email at once.
+const MAIL_LANES_MAX: usize = 2;
+
+/// How often the revenue of new bills is added to the stored totals.
+const REVENUE_INTERVAL: i64 = MINUTE;
 
 /// A look visits every slot, so the next one waits four times as long as it took, within these bounds. Whoever woke it
 /// ends meanwhile, and others join in.
@@ -53,6 +64,8 @@ pub struct Bookkeeper {
     context: Arc<Context>,
     shards: BTreeMap<ShardId, ShardWork>,
     book: Job,
+    /// Turns email on, for the events since this loop began.
+    mail_start: (Job, Timestamp),
     /// Before the next look.
     pause: Duration,
 }
@@ -65,6 +78,8 @@ struct ShardWork {
     errands: Vec<(Job, OpenErrands)>,
     restores: Job,
     recalls: Job,
+    /// With the time of the last round, or of the first look.
+    revenue: (Job, Option<Timestamp>),
     lanes: BTreeMap<(Slot, u64), Job>,
     streaks: BTreeMap<u64, Arc<FailureStreak>>,
     limits: (Job, Arc<Mutex<LimitWatch>>),
@@ -80,6 +95,16 @@ struct Job(Option<JoinHandle<()>>);
 impl Job {
     fn is_idle(&self) -> bool {
         self.0.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
+    fn of(
+        context: &Context,
+        what: &'static str,
+        work: impl Future<Output = Result<bool, String>> + Send + 'static,
+    ) -> Job {
+        let mut job = Job::default();
+        job.start(context, what, work);
+        job
     }
 
     /// Runs work that answers whether it has done anything. After that there may be more; a failure is a pause.
@@ -114,7 +139,8 @@ impl Reconcile for Bookkeeper {
 
     fn begin(context: Arc<Context>) -> (Self, Wake) {
         let wake = Wake { asked: context.books_wake.clone(), tables: None };
-        (Self { context, shards: BTreeMap::new(), book: Job::default(), pause: LOOK_PAUSES.0 }, wake)
+        let mail_start = (Job::default(), context.clock.now());
+        (Self { context, shards: BTreeMap::new(), book: Job::default(), mail_start, pause: LOOK_PAUSES.0 }, wake)
     }
 
     async fn look(&mut self) -> Duration {
@@ -130,6 +156,10 @@ impl Reconcile for Bookkeeper {
                 "reading provider notifications",
                 provider_book::follow(context.clone(), interval),
             );
+        }
+
+        if context.mailer.is_some() && state.commerce().mail_since.is_none() && self.mail_start.0.is_idle() {
+            self.mail_start.0.start(context, "turning email on", start_mail(context.clone(), self.mail_start.1));
         }
 
         let led: Vec<Shard> = context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun()).collect();
@@ -159,13 +189,24 @@ impl ShardWork {
         // A few calls that hang keep no other payment waiting.
         self.errands.retain(|(job, _)| !job.is_idle());
         let running: BTreeSet<PaymentId> = self.errands.iter().flat_map(|(_, open)| open.lock().clone()).collect();
-        let may_pay = context.provider.is_some() && !is_held && running.len() < errands::CALLS_MAX;
+        let is_upgraded = shard.machine_version() > FIRST_MACHINE;
+        let has_provider = context.provider.as_ref().is_some_and(|own| is_upgraded || !own.has_own_ids());
+        let may_pay = has_provider && !is_held && running.len() < errands::CALLS_MAX;
+
+        // After a restore, reminders wait until the provider's payments are back.
+        let is_reconciled = !commerce.is_held && (context.provider.is_none() || commerce.book_awaited.is_none());
+        let may_mail = context.mailer.is_some() && commerce.mail_since.is_some() && is_upgraded && is_reconciled;
+        let mail_lanes = self.lanes.keys().filter(|lane| lane.1 == MAIL_LANE).count();
+        let mail_room = if may_mail { MAIL_LANES_MAX.saturating_sub(mail_lanes) } else { 0 };
         let restored_at = commerce.restores.last().copied();
         let question = BooksQuestion {
             errands: if may_pay { books::ENTRY_COMMANDS } else { 0 },
             running,
             restored_at,
-            endpoints: endpoints.map(|own| (own.id, own.changed_at, room(own.id))).collect(),
+            endpoints: endpoints
+                .map(|own| (own.id, own.changed_at, room(own.id)))
+                .chain([(MAIL_LANE, Timestamp(0), mail_room)])
+                .collect(),
             busy: self.lanes.keys().copied().collect(),
             first: self.first,
         };
@@ -204,6 +245,13 @@ impl ShardWork {
                 payment_recall::of_payers(&own, &shard, due.recalls).await
             });
         }
+        let mail = due.lanes.extract_if(.., |lane| lane.1 == MAIL_LANE).map(|lane| lane.0);
+        let mut mail: Vec<Slot> = due.mail_retries.into_iter().chain(mail).collect();
+        mail.retain(|slot| !self.lanes.contains_key(&(*slot, MAIL_LANE)));
+        for slot in mail.into_iter().take(mail_room) {
+            let turn = mail_delivery::turn(context.clone(), shard.clone(), slot);
+            self.lanes.entry((slot, MAIL_LANE)).or_insert_with(|| Job::of(context, "sending email", turn));
+        }
         for (slot, endpoint, feed) in due.lanes {
             let streak = self.streaks.entry(endpoint).or_default().clone();
             let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), (endpoint, streak));
@@ -211,6 +259,12 @@ impl ShardWork {
         }
 
         self.watch(context, shard, &due.watched);
+
+        let (job, last) = &mut self.revenue;
+        if is_upgraded && job.is_idle() && (now.0 - last.get_or_insert(now).0).abs() >= REVENUE_INTERVAL {
+            *last = Some(now);
+            job.start(context, "adding up revenue", revenue::store_totals(context.clone(), shard.clone()));
+        }
     }
 
     fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot]) {
@@ -231,6 +285,13 @@ impl ShardWork {
             job.start(context, "evaluating alert rules", look);
         }
     }
+}
+
+async fn start_mail(context: Arc<Context>, since: Timestamp) -> Result<bool, String> {
+    if !is_upgraded(&context).await {
+        return Err("email needs every node to run this release".to_owned());
+    }
+    provider_book::change_tables(&context, &CommerceChange::StartMail(since)).await.map_err(|error| error.words().1)
 }
 
 async fn tell_restore(context: Arc<Context>, shard: Shard, slots: Vec<Slot>, at: Timestamp) -> Result<bool, Error> {

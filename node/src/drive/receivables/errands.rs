@@ -4,19 +4,25 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use prometheus::IntCounterVec;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::books::payment::{Direction, Dispute, Notice, NoticeKind, PaymentState, RefusalClass};
 use reckoner_shard::machine::books_query::Errand;
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::machine::command::{CommandOutcome, Done};
+use tokio::time::sleep;
 
-use crate::outside::provider::{self, Answer, Order, Outcome, Provider};
+use crate::outside::provider::{self, Answer, Order, Outcome, Preparation, Provider};
 use crate::replica::shard::Shard;
 use crate::routing::books;
 use crate::routing::context::Context;
@@ -27,83 +33,146 @@ pub type OpenErrands = Arc<Mutex<BTreeSet<PaymentId>>>;
 /// Calls of one run at once. A shard begins another run while fewer are open, so it makes under twice as many.
 pub const CALLS_MAX: usize = 64;
 
-/// A payment is begun within so many seconds of its `Begin`, or not at all.
+/// The provider starts a payment within so many seconds of its request, or not at all.
 const BEGIN_SECONDS: i64 = 60;
 
-/// Takes errands to their reports; answers whether anything has changed.
-pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>, open: OpenErrands) -> Result<bool, Error> {
-    let (Some(provider), Some(time)) = (&context.provider, shard.reading()) else { return Ok(false) };
-    let command = |own: &Errand, action| books::command(&context, books::of_payer(&own.customer, &own.payer, action));
-    let (planned, doubtful): (Vec<Errand>, Vec<Errand>) =
-        errands.into_iter().partition(|own| own.payment.state == PaymentState::Planned);
+/// A payment that could not be prepared keeps its place in the run for so long, which slows the next attempts.
+const PREPARE_PAUSE: Duration = Duration::from_secs(5);
 
-    let begins: Vec<Command> =
-        planned.iter().map(|own| command(own, PayerAction::Begin { id: own.payment.id })).collect();
-    let outcomes = if begins.is_empty() { Vec::new() } else { shard.command(&begins).await?.0 };
-    let begun =
-        planned.into_iter().zip(outcomes).filter(|(_, outcome)| *outcome == CommandOutcome::Done(Done::Changed));
-    let deadline = time.now.0 / SECOND + BEGIN_SECONDS;
-    let calls: Vec<(Errand, Option<i64>)> =
-        begun.map(|(own, _)| (own, Some(deadline))).chain(doubtful.into_iter().map(|own| (own, None))).collect();
-
-    // Answers are reported as they come, so that one slow call keeps none of the others open.
-    let call = |(errand, deadline): (Errand, Option<i64>)| {
-        let (provider, calls) = (provider.clone(), context.counts.provider_calls.clone());
-        async move {
-            let notice = ask(provider.as_ref(), &errand, deadline).await;
-            let answer = match notice.outcome {
-                NoticeKind::Silent => "none",
-                NoticeKind::Refused(class) => class.word(),
-                _ => "taken",
-            };
-            calls.with_label_values(&[if deadline.is_some() { "send" } else { "void" }, answer]).inc();
-            (notice, errand)
-        }
-    };
-    let mut answers =
-        stream::iter(calls).map(call).buffer_unordered(CALLS_MAX).ready_chunks(books::ENTRY_COMMANDS).boxed();
-    let mut is_done = false;
-    while let Some(answers) = answers.next().await {
-        let ids: Vec<PaymentId> = answers.iter().map(|(_, own)| own.payment.id).collect();
-        let report = |(notice, own): (Notice, Errand)| {
-            command(&own, PayerAction::Report { id: own.payment.id, notice, by_hand: false })
-        };
-        let (outcomes, _) = shard.command(&answers.into_iter().map(report).collect::<Vec<_>>()).await?;
-        is_done |= outcomes.contains(&CommandOutcome::Done(Done::Changed));
-        let reported = ids.iter().zip(outcomes).filter(|(_, outcome)| matches!(outcome, CommandOutcome::Done(_)));
-        reported.for_each(|(id, _)| _ = open.lock().remove(id));
-    }
-    Ok(is_done)
+/// How far a call has brought its payment.
+enum Progress {
+    Prepared(Preparation),
+    /// It is still planned, and a later run takes it.
+    Unprepared,
+    Answered(Notice),
 }
 
-/// Sends a payment that has a deadline, and voids any other.
-async fn ask(provider: &dyn Provider, errand: &Errand, deadline: Option<i64>) -> Notice {
-    let id = errand.payment.id.to_string();
-    let answer = match deadline {
-        Some(deadline) => provider.send(&order_of(errand, deadline)).await,
-        None => provider.void(&id).await,
-    };
+type Call = BoxFuture<'static, (Errand, Progress)>;
 
-    // These calls end a payment's way or leave it pending. Whatever follows that comes by the book.
-    let is_first = |own: &Answer| matches!(own.outcome, Outcome::Accepted | Outcome::Received | Outcome::Refused);
-    let answer = answer.and_then(|own| {
-        if is_first(&own) {
-            Ok(own)
-        } else {
-            Err(format!("the provider returned the unexpected outcome {:?}", own.outcome))
+/// Takes errands to their reports; answers whether anything has changed. A payment is begun only when a call is free
+/// for it, and answers are reported as they come, so that one slow call keeps none of the others open.
+pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>, open: OpenErrands) -> Result<bool, Error> {
+    let Some(provider) = context.provider.clone() else { return Ok(false) };
+    let caller = ProviderCalls { provider, shard: shard.clone(), counts: context.counts.provider_calls.clone() };
+    let (mut waiting, mut calls, mut is_done) = (errands.into_iter(), FuturesUnordered::<Call>::new(), false);
+    loop {
+        calls.extend(waiting.by_ref().take(CALLS_MAX - calls.len()).map(|errand| caller.first_call(errand)));
+        let Some(mut steps) = calls.by_ref().ready_chunks(CALLS_MAX).next().await else { return Ok(is_done) };
+        let mut commands = Vec::new();
+        steps.retain(|(errand, progress)| {
+            let action = action_of(errand.payment.id, progress);
+            let command = |action| books::command(&context, books::of_payer(&errand.customer, &errand.payer, action));
+            action.map(|action| commands.push(command(action))).is_some()
+        });
+        if commands.is_empty() {
+            continue;
         }
-    });
-    answer.map(|own| notice_of(&own)).unwrap_or_else(|why| {
-        tracing::warn!(
-            payment = id,
-            why,
-            "no valid response from the payment provider; the payment's outcome will be checked later"
-        );
-        Notice::of(NoticeKind::Silent)
+
+        for ((errand, progress), outcome) in steps.into_iter().zip(shard.command(&commands).await?.0) {
+            let is_changed = outcome == CommandOutcome::Done(Done::Changed);
+            is_done |= is_changed;
+            match progress {
+                Progress::Prepared(preparation) if is_changed => calls.push(caller.send(errand, preparation)),
+                Progress::Answered(_) if matches!(outcome, CommandOutcome::Done(_)) => {
+                    _ = open.lock().remove(&errand.payment.id)
+                }
+                _ => (),
+            }
+        }
+    }
+}
+
+fn action_of(id: PaymentId, progress: &Progress) -> Option<PayerAction> {
+    Some(match progress {
+        Progress::Prepared(Preparation::Ready(Some(own))) => {
+            PayerAction::BeginPrepared { id, provider_id: own.as_str().into() }
+        }
+        Progress::Prepared(_) => PayerAction::Begin { id },
+        Progress::Answered(notice) => PayerAction::Report { id, notice: notice.clone(), by_hand: false },
+        Progress::Unprepared => return None,
     })
 }
 
-fn order_of(Errand { customer, payer, payment }: &Errand, deadline: i64) -> Order {
+/// The calls to the provider for one shard.
+#[derive(Clone)]
+struct ProviderCalls {
+    provider: Arc<dyn Provider>,
+    shard: Shard,
+    counts: IntCounterVec,
+}
+
+impl ProviderCalls {
+    /// Prepares a planned payment, and voids any other.
+    fn first_call(&self, errand: Errand) -> Call {
+        let own = self.clone();
+        Box::pin(async move {
+            let order = order_of(&errand, 0);
+            if errand.payment.state != PaymentState::Planned {
+                return (errand, own.answered("void", &order, own.provider.resolve(&order).await));
+            }
+            match own.provider.prepare(&order).await {
+                Ok(preparation) => (errand, Progress::Prepared(preparation)),
+                Err(why) => {
+                    tracing::warn!(
+                        payment = order.id,
+                        why,
+                        "the payment provider could not prepare a payment; retrying"
+                    );
+                    own.counts.with_label_values(&["prepare", "none"]).inc();
+                    sleep(PREPARE_PAUSE).await;
+                    (errand, Progress::Unprepared)
+                }
+            }
+        })
+    }
+
+    /// Sends a payment that this leader has just begun.
+    fn send(&self, errand: Errand, preparation: Preparation) -> Call {
+        let own = self.clone();
+        Box::pin(async move {
+            let now = own.shard.reading().map(|time| time.now.0 / SECOND);
+            let mut order = order_of(&errand, now.unwrap_or_default() + BEGIN_SECONDS);
+            let answer = match preparation {
+                Preparation::Refusal(answer) => Ok(answer),
+                Preparation::Ready(_) if now.is_none() => Err("the cluster's time is not known".to_owned()),
+                Preparation::Ready(id) => {
+                    order.provider_id = id;
+                    own.provider.send(&order).await
+                }
+            };
+            (errand, own.answered("send", &order, answer))
+        })
+    }
+
+    fn answered(&self, call: &str, order: &Order, answer: Result<Answer, String>) -> Progress {
+        // These calls end a payment's way or leave it pending. Whatever follows that comes by the book.
+        let answer = answer.and_then(|own| match own.outcome {
+            Outcome::Accepted | Outcome::Received | Outcome::Refused => Ok(own),
+            other => Err(format!("the provider returned the unexpected outcome {other:?}")),
+        });
+        let mut notice = answer.map(|own| notice_of(&own)).unwrap_or_else(|why| {
+            tracing::warn!(
+                payment = order.id,
+                why,
+                "no valid response from the payment provider; the payment's outcome will be checked later"
+            );
+            Notice::of(NoticeKind::Silent)
+        });
+        if notice.outcome == NoticeKind::Refused(RefusalClass::Minimum) && self.shard.machine_version() == FIRST_MACHINE
+        {
+            notice.outcome = NoticeKind::Refused(RefusalClass::Soft);
+        }
+        let answer = match notice.outcome {
+            NoticeKind::Silent => "none",
+            NoticeKind::Refused(class) => class.word(),
+            _ => "taken",
+        };
+        self.counts.with_label_values(&[call, answer]).inc();
+        Progress::Answered(notice)
+    }
+}
+
+fn order_of(Errand { customer, payer, payment, source_provider_id }: &Errand, deadline: i64) -> Order {
     let (instrument, token) = match &payment.instrument {
         Some((name, Means::Card { token })) => (name.to_string(), token.to_string()),
         _ => Default::default(),
@@ -121,6 +190,9 @@ fn order_of(Errand { customer, payer, payment }: &Errand, deadline: i64) -> Orde
         covers: payment.covers.iter().map(|item| item.name(payer)).collect(),
         reference: payment.reference.as_ref().map(ToString::to_string),
         deadline,
+        provider_id: payment.provider_id.as_deref().map(str::to_owned),
+        source_provider_id: source_provider_id.as_deref().map(str::to_owned),
+        is_hosted: false,
     }
 }
 
@@ -132,12 +204,13 @@ pub fn notice_of(answer: &Answer) -> Notice {
         Some(provider::RefusalClass::Objected) => RefusalClass::Objected,
         Some(provider::RefusalClass::Limit) => RefusalClass::Limit,
         Some(provider::RefusalClass::Lost) => RefusalClass::Lost,
+        Some(provider::RefusalClass::Minimum) => RefusalClass::Minimum,
     };
     let outcome = match answer.outcome {
         Outcome::Accepted => NoticeKind::Accepted,
-        Outcome::Received => NoticeKind::Received,
+        Outcome::Received | Outcome::Refunded => NoticeKind::Received,
         Outcome::Refused => NoticeKind::Refused(class),
-        Outcome::Returned => NoticeKind::Returned(class),
+        Outcome::Returned | Outcome::RefundFailed => NoticeKind::Returned(class),
         Outcome::DisputeAsked => NoticeKind::Dispute(Dispute::Asked),
         Outcome::DisputeTaken => NoticeKind::Dispute(Dispute::Taken),
         Outcome::DisputeWon => NoticeKind::Dispute(Dispute::Won),

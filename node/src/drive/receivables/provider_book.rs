@@ -10,13 +10,13 @@ use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::MEMORY_DAYS;
-use reckoner_shard::books::payment::{Direction, Notice, Payment, Route, check_fee};
+use reckoner_shard::books::payment::{Direction, Notice, NoticeKind, Payment, Route, check_fee};
 use reckoner_shard::machine::command::Done;
 
 use super::errands;
 use crate::base::error::ApiError;
 use crate::drive::moves::rebalancer;
-use crate::outside::provider::{self, BookEntry};
+use crate::outside::provider::{self, BookEntry, BookPage, Outcome, SavedCard};
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
 use crate::tables::command::Command;
@@ -27,6 +27,8 @@ use crate::tables::commerce::CommerceChange;
 pub struct BookProgress {
     pub read: u64,
     pub taken_in: u64,
+    /// The book may have further entries.
+    pub has_more: bool,
 }
 
 /// Changes the cluster's tables of payments; answers whether they are different. This node has them so afterwards.
@@ -37,14 +39,17 @@ pub async fn change_tables(context: &Arc<Context>, change: &CommerceChange) -> R
     Ok(!outcome.unchanged)
 }
 
-/// Reads a page, and pauses where there is none.
+/// Reads a page, and pauses at the end of the book.
 pub async fn follow(context: Arc<Context>, pause: Duration) -> Result<bool, String> {
     let after = context.meta.state().commerce().book_read;
-    let progress = read_page(&context, after).await.map_err(|error| error.words().1)?;
-    if progress.read == 0 {
-        tokio::time::sleep(pause).await;
+    let progress = read_page(&context, after).await.map_err(|error| error.words().1);
+    let interval = context.provider.as_ref().and_then(|provider| provider.poll_interval());
+    match &progress {
+        Ok(progress) if progress.has_more => (),
+        Ok(_) => tokio::time::sleep(interval.unwrap_or(pause)).await,
+        Err(_) => tokio::time::sleep(interval.unwrap_or_default() / 10).await,
     }
-    Ok(progress.read > 0)
+    Ok(progress?.has_more)
 }
 
 /// Brings a page of the book to the payers, and then notes that it is read.
@@ -55,16 +60,25 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     let page = page.map_err(|why| {
         ApiError::unavailable(format!("the payment provider's transaction log (book) cannot be read: {why}"))
     })?;
-    let Some(until) = page.last else {
-        if context.meta.state().commerce().book_awaited.is_some_and(|least| least <= after) {
-            change_tables(context, &CommerceChange::BookEnded(after)).await?;
-        }
-        return Ok(BookProgress::default());
-    };
 
+    let (until, mut progress) = (page.last.unwrap_or(after), BookProgress::default());
+    if page.last.is_some() {
+        let (has_more, problems);
+        (has_more, (progress, problems)) = (!page.is_end, record(context, page).await?);
+        progress.has_more = has_more;
+        change_tables(context, &CommerceChange::BookRead { after, until, problems }).await?;
+    }
+    if !progress.has_more && context.meta.state().commerce().book_awaited.is_some_and(|least| least <= until) {
+        change_tables(context, &CommerceChange::BookEnded(until)).await?;
+    }
+    Ok(progress)
+}
+
+/// Records a page's entries, and then its cards. Also returns a sentence for each one that no payer could take.
+pub async fn record(context: &Arc<Context>, page: BookPage) -> Result<(BookProgress, Vec<String>), ApiError> {
     // A payer may have forgotten what is older, and would take it in a second time.
     let oldest = (context.clock.now().0 - i64::from(MEMORY_DAYS - 5) * DAY) / SECOND;
-    let mut progress = BookProgress { read: (page.entries.len() + page.unreadable.len()) as u64, taken_in: 0 };
+    let mut progress = BookProgress { read: (page.entries.len() + page.unreadable.len()) as u64, ..Default::default() };
     let (mut entries, mut problems) = (Vec::new(), page.unreadable);
     let mut problem = |BookEntry { order, .. }: &BookEntry, why: &str| {
         let (id, amount) = (&order.id, format!("{:.40} {:.3}", order.amount, order.currency));
@@ -96,8 +110,15 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     for ((entry, _), result) in reports.into_iter().zip(results) {
         result.err().into_iter().for_each(|refusal| problem(entry, &refusal.detail));
     }
-    change_tables(context, &CommerceChange::BookRead { after, until, problems }).await?;
-    Ok(progress)
+
+    for SavedCard { customer, payer, name, token } in page.cards {
+        let (Ok(root), Ok(account)) = (AccountId::new(&customer), AccountId::new(&payer)) else { continue };
+        let save = books::of_payer(&root, &account, PayerAction::SaveCard { name: name.into(), token: token.into() });
+        let refusal = books::change_all(context, vec![save]).await?.into_iter().find_map(Result::err);
+        problems
+            .extend(refusal.map(|own| format!("the card that '{payer}' has saved was not added: {:.300}", own.detail)));
+    }
+    Ok((progress, problems))
 }
 
 /// The books pass over a fee that cannot be one, and a person has to hear of that.
@@ -126,14 +147,26 @@ fn changes_of(entry: &BookEntry, is_restored: bool) -> anyhow::Result<[BooksChan
     let (at, day) = entry_times(entry)?;
     let payment = Payment {
         route: Route::Provider,
-        is_taken_in: is_restored,
+        is_taken_in: is_restored || order.is_hosted,
+        provider_id: order.provider_id.as_deref().map(Into::into),
         reference: order.reference.as_deref().map(Into::into),
         instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
         of: order.of.as_deref().map(str::parse).transpose()?,
         ..Payment::new(id, direction, amount, day)
     };
     let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
-    let report = PayerAction::Report { id, notice: Notice { at, ..errands::notice_of(answer) }, by_hand: false };
+    let (notice, stated) = (Notice { at, ..errands::notice_of(answer) }, answer.amount.as_deref());
+    let report = match (answer.outcome, notice.outcome, stated) {
+        (Outcome::Refunded | Outcome::RefundFailed, ..) => {
+            // Without an id, only its time tells one refund from another.
+            let refund = answer.refund.clone().unwrap_or_else(|| entry.at.to_string());
+            anyhow::ensure!(refund.len() <= 255, "the refund's id is longer than 255 bytes");
+            let amount = stated.map_or(Ok(amount.0), str::parse)?;
+            PayerAction::ReportRefund { of: id, refund: refund.into(), amount, notice }
+        }
+        (_, NoticeKind::Dispute(_), Some(amount)) => PayerAction::ReportDispute { id, notice, amount: amount.parse()? },
+        _ => PayerAction::Report { id, notice, by_hand: false },
+    };
     Ok([take_in, report].map(|action| books::of_payer(&root, &payer, action)))
 }
 

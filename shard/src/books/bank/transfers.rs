@@ -1,14 +1,17 @@
 //! What the entries of statements do to a payer's payments, and how each of these effects is undone.
 
+use std::collections::BTreeSet;
+
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::books::action::BankTransfer;
 use crate::books::cash::payment::{
     Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, check_fee,
 };
 use crate::books::cash::reference::Reference;
 use crate::books::day::Day;
-use crate::books::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState};
+use crate::books::ledger::{ITEMS_MAX, Item, ItemKey, PaymentId, PriorState};
 use crate::books::notify::event::EventKind;
 use crate::books::session::{Session, invalid};
 use crate::books::storage::page::RECENT_DAYS;
@@ -20,16 +23,47 @@ const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);
 const TRANSFERS_MAX: usize = ITEMS_MAX / 2;
 
 impl Session<'_> {
+    /// Books several entries in one session, so that the ledger is unpacked and matched once.
+    pub(in crate::books) fn transfers(&mut self, transfers: &[BankTransfer]) -> Result<(), Refusal> {
+        let mut known: BTreeSet<Box<str>> =
+            self.payer.payments.iter().flat_map(|own| &own.entries).map(|own| own.id.clone()).collect();
+        let mut may_be_short = !self.terms().short_by.is_zero();
+        for BankTransfer { entry, amount, items } in transfers.iter().filter(|own| known.insert(own.entry.clone())) {
+            let at = self.book_transfer(entry, *amount, items)?;
+
+            // Looking for a shortfall matches all unapplied cash first, so it is done only where it can find one.
+            let (ledger, id) = (&self.payer.ledger, self.payer.payments[at].id);
+            let last = ledger.get(&ItemKey::Payment(id)).and_then(|own| ledger.get(&own.matches.last()?.0));
+            if may_be_short && (last.is_none_or(Item::is_open) || !ledger.free_of(id).is_zero()) {
+                self.take_shortfall(at);
+                may_be_short = self.payer.ledger.items().iter().any(Item::is_open);
+            }
+        }
+        Ok(())
+    }
+
     /// Books an entry as the payer's money, once.
     pub(in crate::books) fn transfer(
         &mut self,
         entry: &str,
-        (amount, currency): (Money, Currency),
+        amount: (Money, Currency),
         names: &[String],
     ) -> Result<(), Refusal> {
         if self.payer.payments.iter().flat_map(|own| &own.entries).any(|own| *own.id == *entry) {
             return Ok(());
         }
+        let at = self.book_transfer(entry, amount, names)?;
+        self.take_shortfall(at);
+        Ok(())
+    }
+
+    /// Returns the position of the new payment.
+    fn book_transfer(
+        &mut self,
+        entry: &str,
+        (amount, currency): (Money, Currency),
+        names: &[String],
+    ) -> Result<usize, Refusal> {
         if self.payer.payments.len() >= TRANSFERS_MAX {
             let next = "record the payment with 'payments receive --bank', then match the bank entry with --payment";
             let detail = format!(
@@ -49,7 +83,7 @@ impl Session<'_> {
         let at = self.book_receipt(&Reference::Entry(entry.into()), Route::Bank, (amount, Some(currency)), &bills)?;
         let link = EntryLink { id: entry.into(), is_return: false, before: PaymentState::Returned, fee: Money::ZERO };
         self.payer.payments[at].entries.push(link);
-        Ok(())
+        Ok(at)
     }
 
     /// Reads an entry of a statement as a notice: money that moves the payment's way is the payment, else its return.

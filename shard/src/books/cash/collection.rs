@@ -46,7 +46,7 @@ impl Payer {
     pub(in crate::books) fn allowed_on(&self, instrument: &Instrument, today: Day) -> Day {
         let after_cap = |(most, days, counts_lost): (usize, i32, bool)| {
             let counts = |own: &&Payment| match (own.state, &own.failure) {
-                (PaymentState::Refused, Some((class, _))) => counts_lost || *class != RefusalClass::Lost,
+                (PaymentState::Refused, Some((class, _))) => counts_lost || !class.is_before_issuer(),
                 _ => own.is_charging_card(),
             };
             let is_its = |own: &&Payment| own.instrument.as_ref().is_some_and(|(_, means)| *means == instrument.means);
@@ -96,6 +96,7 @@ impl Payer {
         let mut ignored = self.under_way();
         ignored.extend(self.waiting_for_notice(terms, today));
         ignored.extend(self.waiting_for_turn(terms, today));
+        ignored.extend(self.below_minimum());
         ignored.sort();
         let day = self.reached_on(step, terms, &ignored)?;
         Some((step, [after_last, self.held_until(today)].into_iter().flatten().fold(day, Ord::max)))
@@ -124,6 +125,17 @@ impl Payer {
         let currencies = self.ledger.currencies().into_iter().filter(is_busy);
         let items = currencies.flat_map(|own| self.collections(terms, own, today)).map(|own| own.item);
         items.filter(|item| item.next_try.is_some_and(|day| day <= today)).map(|item| item.key.clone()).collect()
+    }
+
+    /// The open items whose last payment was below the provider's minimum charge. They wait for the next bill.
+    pub(in crate::books) fn below_minimum(&self) -> Vec<ItemKey> {
+        let is_too_small = |own: &Payment| matches!(own.failure, Some((RefusalClass::Minimum, _)));
+        if !self.payments.iter().any(is_too_small) {
+            return Vec::new();
+        }
+        let last_payment = |item: &Item| self.payments.iter().rfind(|own| own.covers.contains(&item.key));
+        let waits = |item: &&Item| item.is_open() && last_payment(item).is_some_and(is_too_small);
+        self.ledger.items().iter().filter(waits).map(|item| item.key.clone()).collect()
     }
 
     /// The first day on which an item is as old as a step asks, and enough is overdue in its currency.
@@ -195,6 +207,15 @@ impl Session<'_> {
         self.fall();
         if self.payer.next_step(terms, today).is_some_and(|(step, day)| day <= today && !step.by_hand) {
             self.rise();
+        }
+    }
+
+    /// Moves the items below the minimum charge to a new bill's due date, so that one payment collects them all.
+    pub(in crate::books) fn carry_forward(&mut self, currency: Currency, due: Day) {
+        for key in self.payer.below_minimum() {
+            if let Some(item) = self.payer.ledger.get_mut(&key).filter(|item| item.currency == currency) {
+                (item.due, item.next_try) = (due, Some(due));
+            }
         }
     }
 

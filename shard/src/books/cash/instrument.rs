@@ -2,9 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::payment::{Direction, Payment, PaymentState};
+use crate::base::e_invoice::is_country;
 use crate::base::id::{Currency, check_name};
-use crate::books::bank::sepa::has_letters;
+use crate::base::time::Timestamp;
+use crate::books::bank::sepa::{has_letters, transliterate};
 use crate::books::day::Day;
+use crate::books::payer::Payer;
 
 /// Instruments of one payer.
 pub const INSTRUMENTS_MAX: usize = 20;
@@ -40,13 +44,25 @@ pub enum Means {
     Account(Box<BankAccount>),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BankAccount {
     /// Upper case, without spaces.
     pub iban: Box<str>,
     pub holder: Box<str>,
     /// Its id, and the day on which it was signed.
     pub mandate: Option<(Box<str>, Day)>,
+    /// The holder's address.
+    pub address: Option<PostalAddress>,
+}
+
+/// A structured address, as SEPA requires it. Street and postcode may be empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostalAddress {
+    pub street: Box<str>,
+    pub postcode: Box<str>,
+    pub town: Box<str>,
+    /// An ISO 3166 code.
+    pub country: Box<str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +105,10 @@ impl Means {
         }
     }
 
+    pub fn has_address(&self) -> bool {
+        matches!(self, Means::Account(account) if account.address.is_some())
+    }
+
     /// Says what is wrong with it. No sentence repeats a token, which may be a card's number.
     pub fn check(&self, today: Day) -> Result<(), String> {
         match self {
@@ -126,11 +146,11 @@ impl BankAccount {
             ));
         }
 
+        self.address.iter().try_for_each(PostalAddress::check)?;
         let Some((id, signed)) = &self.mandate else { return Ok(()) };
-        if !EEA.contains(country) {
-            let next = "add a card instead, or add the bank account without a mandate and use it only for transfers";
+        if !EEA.contains(country) && self.address.is_none() {
             return Err(format!(
-                "a direct debit in {country} requires the holder's address, which Reckoner does not store; {next}"
+                "a direct debit in {country} requires the holder's address; add the mandate with --town and --country"
             ));
         }
         let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);
@@ -156,6 +176,71 @@ impl BankAccount {
         let end = self.iban.get(self.iban.len().saturating_sub(4)..).unwrap_or_default();
         format!("{:.2}...{end}", self.iban)
     }
+}
+
+impl PostalAddress {
+    /// The lengths are those of ISO 20022.
+    fn check(&self) -> Result<(), String> {
+        for (field, text, most) in
+            [("street", &self.street, 70), ("postcode", &self.postcode, 16), ("town", &self.town, 35)]
+        {
+            let is_needed = field == "town" || !text.is_empty();
+            if transliterate(text).len() > most || text.len() > 4 * most || (is_needed && !has_letters(text)) {
+                return Err(format!(
+                    "the {field} '{text:.80}' must have 1 to {most} Latin characters; shorten or transliterate it"
+                ));
+            }
+        }
+        match is_country(&self.country) {
+            true => Ok(()),
+            false => {
+                Err(format!("'{:.40}' is not a country code; use an ISO 3166 code, such as CH or GB", self.country))
+            }
+        }
+    }
+}
+
+impl Payment {
+    pub fn account(&self) -> Option<&BankAccount> {
+        if let Some((_, Means::Account(account))) = &self.instrument { Some(account) } else { None }
+    }
+
+    /// Of a direct debit.
+    fn mandate_id(&self) -> Option<&str> {
+        Some(&*self.account()?.mandate.as_ref().filter(|_| self.direction == Direction::In)?.0)
+    }
+}
+
+impl Payer {
+    /// The last debit before a payment under the same mandate id, unless it was rejected before `filed_at`.
+    pub fn previous_debit(&self, payment: &Payment, filed_at: Timestamp) -> Option<&Payment> {
+        let id = payment.mandate_id()?;
+        let has_reached_bank = |own: &&Payment| {
+            own.file.is_some()
+                && own.file != payment.file
+                && (own.state != PaymentState::Refused || own.changed_at >= filed_at)
+        };
+        let earlier = self.payments.iter().take_while(|own| own.id != payment.id);
+        earlier.filter(|own| own.mandate_id() == Some(id)).filter(has_reached_bank).last()
+    }
+
+    /// Gives a known mandate a new address, if nothing else differs. Its debits that are not in a file yet follow.
+    pub(in crate::books) fn change_address(&mut self, name: &str, new: &Means) {
+        let Some(known) = self.instruments.iter_mut().find(|own| *own.name == *name && new.has_address()) else {
+            return;
+        };
+        let (Means::Account(old), Means::Account(account)) = (&known.means, new) else { return };
+        if (&old.iban, &old.holder, &old.mandate) == (&account.iban, &account.holder, &account.mandate) {
+            let planned = self.payments.iter_mut().filter(|own| own.waits_for_file() && own.uses(name, &known.means));
+            planned.for_each(|own| own.instrument = Some((name.into(), new.clone())));
+            known.means = new.clone();
+        }
+    }
+}
+
+/// Whether an IBAN is of a country in the European Economic Area.
+pub fn is_in_eea(iban: &str) -> bool {
+    EEA.split(' ').any(|country| iban.starts_with(country))
 }
 
 /// Checks the form and the check digits of ISO 13616.

@@ -5,6 +5,7 @@ pub mod instrument;
 mod notices;
 mod payback;
 pub mod payment;
+mod provider_changes;
 mod purchase;
 pub mod reference;
 mod reports;
@@ -15,6 +16,8 @@ mod void;
 mod collection_test;
 #[cfg(test)]
 mod payback_test;
+#[cfg(test)]
+mod provider_changes_test;
 #[cfg(test)]
 mod purchase_test;
 #[cfg(test)]

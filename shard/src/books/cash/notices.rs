@@ -14,7 +14,7 @@ use crate::books::session::{AMOUNT_LIMIT, Session};
 
 impl Session<'_> {
     /// Lets a planned payment leave for the provider.
-    pub(in crate::books) fn begin(&mut self, id: PaymentId) -> Result<(), Refusal> {
+    pub(in crate::books) fn begin(&mut self, id: PaymentId, provider_id: Option<&str>) -> Result<(), Refusal> {
         self.drop_stale_collections();
         let at = self.position(id)?;
         let Payment { state, route, .. } = self.payer.payments[at];
@@ -24,7 +24,8 @@ impl Session<'_> {
                 format!("payment {id} cannot be sent to the payment provider; its status is {}", state.word()),
             ));
         }
-        self.payer.payments[at].day = self.today;
+        let payment = &mut self.payer.payments[at];
+        (payment.day, payment.provider_id) = (self.today, provider_id.map(Into::into));
         self.set_state(at, PaymentState::Sending);
         Ok(())
     }
@@ -94,7 +95,7 @@ impl Session<'_> {
                 }
                 let is_returned = self.payer.payments[at].is_confirmed(NoticeKind::is_return);
                 match (next, self.payer.payments[at].state) {
-                    (Dispute::Taken | Dispute::Lost, Received) => {
+                    (Dispute::Taken | Dispute::Lost, Received) if self.payer.payments[at].disputed_part().is_none() => {
                         self.fail(at, Returned, RefusalClass::Objected, notice)
                     }
                     (Dispute::Taken | Dispute::Lost, Returned) if dispute != Some(Dispute::Taken) => {
@@ -106,6 +107,7 @@ impl Session<'_> {
                 let payment = &mut self.payer.payments[at];
                 (payment.dispute, payment.changed_at) = (Some(next), self.around.clock.now);
                 self.events.push(EventKind::Dispute(PaymentSummary::of(payment), next));
+                self.withhold(at, self.payer.payments[at].withheld());
             }
             _ => return false,
         }
@@ -140,7 +142,7 @@ impl Session<'_> {
         let source = payment.of.and_then(|id| self.payer.payment(id));
         let is_objected = source.is_some_and(|own| matches!(own.failure, Some((RefusalClass::Objected, _))));
         if let Some(item) = self.payer.ledger.get_mut(&key) {
-            item.is_contested = (payment.is_taken_in || is_objected) && item.is_open();
+            item.is_contested = (payment.is_taken_in || payment.is_provider_refund() || is_objected) && item.is_open();
         }
     }
 
@@ -194,6 +196,8 @@ impl Session<'_> {
     pub(in crate::books) fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
         let Payment { id, direction, amount, currency, .. } = self.payer.payments[at];
         let is_in = direction == Direction::In;
+        // The journal reverses the whole payment, so a withheld part must come back first.
+        self.withhold(at, Money::ZERO);
         let opened = if is_in { self.payer.ledger.take_back(id) } else { Vec::new() };
 
         // A bank file is written again from its payments, so these keep what they were for.
@@ -240,12 +244,12 @@ impl Session<'_> {
                     notice.until.map_or(today, Day::of).plus(1).clamp(today.plus(1), today.plus(LIMIT_DAYS_MAX));
                 self.set_instrument(&payment, InstrumentState::Weak, Some(until));
             }
-            RefusalClass::Objected | RefusalClass::Lost => (),
+            RefusalClass::Objected | RefusalClass::Lost | RefusalClass::Minimum => (),
         }
         if payment.state == PaymentState::Refused && matches!(class, RefusalClass::Hard | RefusalClass::Lost) {
             self.follow_request(&payment);
         }
-        if payment.state == PaymentState::Refused && class != RefusalClass::Lost {
+        if payment.state == PaymentState::Refused && !class.is_before_issuer() {
             self.watch_refused_cards();
         }
     }
@@ -260,6 +264,7 @@ impl Session<'_> {
                     item.next_try = days.map(|days| item.due.plus(days)).find(|day| *day > today);
                 }
                 RefusalClass::Objected => item.is_contested = true,
+                RefusalClass::Minimum => item.next_try = None,
                 RefusalClass::Hard | RefusalClass::Limit | RefusalClass::Lost => (),
             }
         }

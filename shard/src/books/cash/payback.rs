@@ -70,6 +70,7 @@ impl Payer {
             let is_there = (source.direction, source.state) == (Direction::In, PaymentState::Received)
                 && source.currency == currency
                 && source.dispute != Some(Dispute::Asked)
+                && source.withheld().is_zero()
                 && !self.is_advance(source.id);
             is_there.then(|| source.instrument.clone().filter(is_open).or_else(|| account.clone())).flatten()
         }

@@ -13,7 +13,7 @@ use crate::books::tests::test_payer::{TestPayer, card, day, debit, euro, money, 
 const OTHER_IBAN: &str = "FR1420041010050500013M02606";
 
 fn account(name: &str, iban: &str) -> PayerAction {
-    let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate: None };
+    let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate: None, address: None };
     PayerAction::PutInstrument { name: name.into(), means: Means::Account(Box::new(account)) }
 }
 
@@ -88,7 +88,7 @@ fn an_account_is_taken_for_what_a_bank_file_can_do_with_it() {
         ("BR1800360305000010009795493C1", [false; 2]),
     ] {
         let is_taken = |mandate| {
-            let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate };
+            let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate, address: None };
             Means::Account(Box::new(account)).check(day("2026-01-01")).is_ok()
         };
         assert_eq!([None, Some(("M-1".into(), day("2026-01-01")))].map(is_taken), expected, "{iban}");

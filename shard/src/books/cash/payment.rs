@@ -24,7 +24,7 @@ const ASK_AFTER: [i64; 11] = [0, MINUTE, 5 * MINUTE, HOUR, DAY, DAY, DAY, DAY, D
 pub type InstrumentCopy = (Box<str>, Means);
 
 /// One payment. Another try is another payment, with another id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
     pub id: PaymentId,
     pub direction: Direction,
@@ -56,8 +56,12 @@ pub struct Payment {
     pub disputed_at: Timestamp,
     /// What the provider and people have told of it. What statements have told is in its entries.
     pub notes: Vec<OutcomeNote>,
-    /// It was made by the cluster that this one was restored from.
+    /// It was made by the cluster that this one was restored from, or on the provider's hosted page.
     pub is_taken_in: bool,
+    /// The provider's own id for it, such as that of a Stripe PaymentIntent.
+    pub provider_id: Option<Box<str>>,
+    /// The disputed amount, if the provider has stated one. At most `amount`.
+    pub disputed: Option<Money>,
 }
 
 /// An outcome that was told of a payment, however often and in whatever order.
@@ -127,6 +131,8 @@ pub enum RefusalClass {
     Limit,
     /// It never arrived and never will, so another follows at once.
     Lost,
+    /// The amount is below the provider's minimum charge. The items are collected with the payer's next bill.
+    Minimum,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,7 +229,12 @@ impl Dispute {
 
 impl RefusalClass {
     pub fn word(self) -> &'static str {
-        ["soft", "hard", "objected", "limit", "lost"][self as usize]
+        ["soft", "hard", "objected", "limit", "lost", "minimum"][self as usize]
+    }
+
+    /// Whether the card's issuer never saw the attempt.
+    pub fn is_before_issuer(self) -> bool {
+        matches!(self, RefusalClass::Lost | RefusalClass::Minimum)
     }
 
     /// The class of a reason code of ISO 20022, as the SEPA rulebook uses them.
@@ -309,6 +320,8 @@ impl Payment {
             disputed_at: Timestamp(0),
             notes: Vec::new(),
             is_taken_in,
+            provider_id: None,
+            disputed: None,
         }
     }
 
@@ -370,6 +383,22 @@ impl Payment {
     pub fn has_ended(&self) -> bool {
         let is_disputed = matches!(self.dispute, Some(Dispute::Asked | Dispute::Taken));
         !self.state.is_under_way() && !is_disputed && !self.has_unshown_return() && !self.is_unshown()
+    }
+
+    /// Whether it is a cash refund that was made with the provider's own tools.
+    pub fn is_provider_refund(&self) -> bool {
+        self.direction == Direction::Out && self.provider_id.is_some() && self.instrument.is_none()
+    }
+
+    /// The part of a received payment that the provider has taken back for a partial dispute.
+    pub fn withheld(&self) -> Money {
+        let applies = self.state == PaymentState::Received && self.is_charged_back();
+        self.disputed_part().filter(|_| applies).unwrap_or_default()
+    }
+
+    /// The disputed amount, if it is less than the whole payment.
+    pub(super) fn disputed_part(&self) -> Option<Money> {
+        self.disputed.filter(|part| *part < self.amount)
     }
 
     pub fn waits_for_file(&self) -> bool {

@@ -63,6 +63,9 @@ impl Session<'_> {
                     known.amount.in_currency(known.currency)
                 )));
             }
+            if known.provider_id.is_none() {
+                known.provider_id.clone_from(&payment.provider_id);
+            }
             if matches!(known.state, PaymentState::Planned | PaymentState::Dropped) {
                 (known.file, known.day) = (payment.file.clone(), payment.day);
                 self.set_state(at, state);

@@ -117,6 +117,12 @@ pub enum EventKind {
         cycle: CycleId,
         series: u32,
     },
+    /// The provider has taken back part of a payment for a dispute. Below zero, it has given that part back.
+    Withheld {
+        payment: PaymentId,
+        amount: Money,
+        currency: Currency,
+    },
 }
 
 /// What events say of a payment: nothing of its card or its account.

@@ -38,7 +38,7 @@ pub const EVENT_TYPES: [&str; 25] = [
 
 /// Every type that an event can have.
 pub fn event_types() -> Vec<&'static str> {
-    [&EVENT_TYPES[..], &["usage.unpriced"]].concat()
+    [&EVENT_TYPES[..], &["usage.unpriced", "dispute.withheld"]].concat()
 }
 
 impl Event {
@@ -65,6 +65,7 @@ impl Event {
             },
             EventKind::Fee { .. } => "payment.fee",
             EventKind::Dispute(..) => "dispute.changed",
+            EventKind::Withheld { .. } => "dispute.withheld",
             EventKind::Instrument { .. } => "instrument.changed",
             EventKind::Subscription { .. } => "subscription.changed",
             EventKind::Signal(_) => "signal.raised",
@@ -121,6 +122,10 @@ impl Event {
                 format!("{what} {} of {amount} is {state}{}", own.id, why.unwrap_or_default())
             }
             EventKind::Dispute(own, dispute) => format!("the dispute of payment {} is {}", own.id, dispute.word()),
+            EventKind::Withheld { payment, amount, currency } => {
+                let (amount, what) = if amount.0 < 0 { (-*amount, "released") } else { (*amount, "withheld") };
+                format!("{} of payment {payment} is {what} in a dispute", amount.in_currency(*currency))
+            }
             EventKind::Fee { payment, amount, currency, .. } if amount.0 < 0 => {
                 format!("payment {payment} costs {} less", (-*amount).in_currency(*currency))
             }
@@ -174,7 +179,7 @@ impl Event {
             // These tell of payments.
             EventKind::Payment(payment) => self.payment_data(payment, payment.state.word_of(payment.direction)),
             EventKind::Dispute(payment, dispute) => self.payment_data(payment, dispute.word()),
-            EventKind::Fee { payment, amount, currency, .. } => {
+            EventKind::Fee { payment, amount, currency, .. } | EventKind::Withheld { payment, amount, currency } => {
                 json!({ "payment": payment.to_string(), "amount": amount.digits(*currency), "currency": currency })
             }
             EventKind::Instrument { name, state } => {

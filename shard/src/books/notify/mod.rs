@@ -4,4 +4,5 @@ pub mod burst;
 pub mod event;
 pub mod event_text;
 pub mod feed;
+pub mod mail;
 pub mod watch;

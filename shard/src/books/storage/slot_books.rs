@@ -20,8 +20,10 @@ use crate::books::day::Day;
 use crate::books::ledger::MEMORY_DAYS;
 use crate::books::notify::event::{Event, EventKind};
 use crate::books::notify::feed::{Feed, FeedEntry};
+use crate::books::notify::mail::FailedMail;
 use crate::books::notify::watch::{Watch, WatchRule};
 use crate::books::payer::{PackedPayer, Payer, Queue, QueueTimes};
+use crate::books::revenue::RevenueTotals;
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, invalid};
 
 /// Rows of one part of a snapshot.
@@ -51,6 +53,8 @@ pub struct SlotBooks {
     pub reviewed: Option<PayerKey>,
     /// The number of series without a charge, by the number of their customer and their closed cycle.
     pub unpriced: SortedMap<(u32, CycleId), u32>,
+    pub failed_mail: FailedMail,
+    pub revenue: RevenueTotals,
 }
 
 /// Bills of one entry, of plain customers without books of their own: 16 bytes each. A customer that gets books takes
@@ -82,6 +86,8 @@ enum BooksPart {
     Entries(Vec<BankEntry>),
     Pages(Vec<(PageId, Hash)>),
     Unpriced(Vec<((u32, CycleId), u32)>),
+    FailedMail(FailedMail),
+    Revenue(RevenueTotals),
 }
 
 impl PlainItems {
@@ -91,10 +97,15 @@ impl PlainItems {
         i64::try_from(payable.0 / step).ok().filter(|minor| *minor > 0 && payable.0 % step == 0)
     }
 
+    /// The value of one minor unit.
+    pub fn minor_unit(&self) -> Money {
+        Money(power_of_ten(SCALE - self.currency.minor_unit()))
+    }
+
     fn bill_of(&self, root: u32) -> Option<BookedBill> {
         let (_, number, minor) = self.bills[self.bills.binary_search_by_key(&root, |bill| bill.0).ok()?];
         let (currency, day, due) = (self.currency, self.day, self.due);
-        let payable = Money(i128::from(minor) * power_of_ten(SCALE - currency.minor_unit()));
+        let payable = Money(i128::from(minor) * self.minor_unit().0);
         Some(BookedBill { number: number.into(), cycle: self.cycle, payable, currency, day, due, reverses: None })
     }
 }
@@ -356,6 +367,12 @@ impl SlotBooks {
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
         in_parts(self.pages.iter().map(|(id, hash)| (*id, *hash)), |own| put(BooksPart::Pages(own)));
         in_parts(self.unpriced.iter().map(|(key, series)| (*key, *series)), |own| put(BooksPart::Unpriced(own)));
+        if !self.failed_mail.all().is_empty() {
+            put(BooksPart::FailedMail(self.failed_mail.clone()));
+        }
+        if self.revenue.read_to > 0 {
+            put(BooksPart::Revenue(self.revenue.clone()));
+        }
     }
 
     /// Reads such parts, of a slot with so many customers.
@@ -376,6 +393,8 @@ impl SlotBooks {
                 BooksPart::Entries(all) => all.into_iter().for_each(|own| books.entries.insert(own.id.clone(), own)),
                 BooksPart::Pages(all) => all.into_iter().for_each(|(id, hash)| books.pages.insert(id, hash)),
                 BooksPart::Unpriced(all) => all.into_iter().for_each(|(key, own)| books.unpriced.insert(key, own)),
+                BooksPart::FailedMail(own) => books.failed_mail = own,
+                BooksPart::Revenue(own) => books.revenue = own,
             }
         }
         let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));

@@ -22,11 +22,12 @@ impl Payer {
         !self.pages.is_empty()
             && match action {
                 Set { .. } | PutInstrument { .. } | RemoveInstrument { .. } | PutHold(_) | RemoveHold { .. } => false,
-                Begin { .. } | Recall { .. } => false,
+                Begin { .. } | BeginPrepared { .. } | Recall { .. } | SaveCard { .. } => false,
+                ReportDispute { id, .. } | ReportRefund { of: id, .. } => self.payment(*id).is_none(),
                 Report { id, .. } | BankNotice { id, .. } | UndoReturn { id } => self.payment(*id).is_none(),
                 TakeIn { payment, .. } => self.payment(payment.id).is_none(),
                 Pay { .. } | Receive { .. } | Transfer { .. } | PayBack { .. } | Buy(_) => true,
-                WriteOff { .. } | Uphold { .. } | Opening { .. } | UndoEntry { .. } => true,
+                Transfers(_) | WriteOff { .. } | Uphold { .. } | Opening { .. } | UndoEntry { .. } => true,
             }
     }
 

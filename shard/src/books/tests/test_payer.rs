@@ -57,7 +57,7 @@ pub fn card(token: &str) -> PayerAction {
 
 pub fn debit() -> PayerAction {
     let mandate = Some(("M-1".into(), day("2020-01-01")));
-    let account = BankAccount { iban: "DE89370400440532013000".into(), holder: "Acme".into(), mandate };
+    let account = BankAccount { iban: "DE89370400440532013000".into(), holder: "Acme".into(), mandate, address: None };
     PayerAction::PutInstrument { name: "giro".into(), means: Means::Account(Box::new(account)) }
 }
 

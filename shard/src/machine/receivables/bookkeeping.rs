@@ -526,6 +526,8 @@ impl State {
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
             SlotAction::DismissUnpriced { cycle, .. } => data.set_unpriced((root, *cycle), 0, now),
+            SlotAction::Mail { number, failure } => data.books_mut().failed_mail.set(*number, failure.as_ref()),
+            SlotAction::AddRevenue { after, until, rows } => data.books_mut().revenue.add((*after, *until), rows),
         };
 
         let is_bought = paid.is_some() && matches!(command.action, Payer { action: PayerAction::Buy(_), .. });

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::bookkeeping::{Bookkeeper, check_payer};
+use super::bookkeeping::{Bookkeeper, check_payer, payment_days_in};
 use crate::base::id::{AccountId, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Timestamp};
+use crate::billing::body::bill::BillBody;
 use crate::books::cash::payment::{Direction, Payment, PaymentState};
 use crate::books::day::Day;
 use crate::books::ledger::{PaymentId, total};
@@ -35,6 +36,8 @@ pub struct BooksDue {
     /// Lanes with events to deliver: the slot, the endpoint, and the feed as it is now.
     pub lanes: Vec<(Slot, u64, Feed)>,
     pub watched: Vec<WatchedSlot>,
+    /// Slots with failed emails that are to be tried again.
+    pub mail_retries: Vec<Slot>,
 }
 
 /// A payment that is to be sent to the provider, or asked about.
@@ -43,6 +46,8 @@ pub struct Errand {
     pub customer: AccountId,
     pub payer: AccountId,
     pub payment: Payment,
+    /// Of a cash refund: the provider's id for the payment that it refunds.
+    pub source_provider_id: Option<Box<str>>,
 }
 
 /// A slot in which something is watched.
@@ -112,15 +117,19 @@ impl State {
 
             let payers = books.queued(Queue::Errand, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
             let errands = payers.flat_map(|key| {
-                let payments = books.payer(key).into_iter().flat_map(|payer| payer.unpack().payments);
-                let payments = payments.filter(|own| !asked.running.contains(&own.id));
-                payments.filter(|own| own.errand_at().is_some_and(|at| at <= now)).map(move |own| (key, own))
+                let payer = books.payer(key).map(PackedPayer::unpack).unwrap_or_default();
+                let is_due =
+                    |own: &&Payment| own.errand_at().is_some_and(|at| at <= now) && !asked.running.contains(&own.id);
+                let errand = |own: &Payment| Errand {
+                    customer: data.roots[key.0].name().clone(),
+                    payer: key.1.clone(),
+                    payment: own.clone(),
+                    source_provider_id: own.of.and_then(|id| payer.payment(id)?.provider_id.clone()),
+                };
+                payer.payments.iter().filter(is_due).map(errand).collect::<Vec<Errand>>()
             });
-            due.errands.extend(errands.take(asked.errands - due.errands.len()).map(|(key, payment)| Errand {
-                customer: data.roots[key.0].name().clone(),
-                payer: key.1.clone(),
-                payment,
-            }));
+            due.errands.extend(errands.take(asked.errands - due.errands.len()));
+            due.mail_retries.extend(books.failed_mail.is_due(now).then_some(slot));
 
             for (id, changed_at, room) in &mut endpoints {
                 if *room > 0
@@ -138,6 +147,16 @@ impl State {
             }
         }
         due
+    }
+
+    /// The slots whose revenue totals are behind their feeds. None while plain customers are being closed.
+    pub fn slots_with_new_events(&self) -> Vec<Slot> {
+        let all = || self.slots.iter().flatten().map(|live| &live.data);
+        let is_closing = all().any(|data| data.roots.plain_cut().is_some());
+        all()
+            .filter(|data| !is_closing && data.books.revenue.read_to < data.books.feed.last)
+            .map(|data| data.slot)
+            .collect()
     }
 
     /// The same slots as they are now, without those that have left.
@@ -189,6 +208,14 @@ impl View {
         let payer = known.unwrap_or_else(|| keeper.session(data, key, &catalogue).finish().0);
         let (customer, today) = (root.name().clone(), keeper.clock(root).today());
         Ok(PayerBooks { customer, name: key.1.clone(), payer, catalogue, today })
+    }
+
+    /// The due date that an issued bill prints. `None` if this node lacks its catalogue.
+    pub fn due_day(&self, body: &BillBody, issued_at: Timestamp, blobs: &dyn Blobs) -> Option<Day> {
+        let (contracts, hash) = (self.contracts(&body.root).ok()?, body.contract.as_ref().map(|own| own.hash));
+        let own = contracts.iter().find(|own| Some(own.hash) == hash).and_then(|own| payment_days_in(own, &body.payer));
+        let days = own.or_else(|| Some(blobs.catalogue(&body.catalogue.hash)?.payment_days))?;
+        Some(Day::of(self.root(&body.root).ok()?.calendar().local(issued_at)).plus(days as i32))
     }
 
     /// The watches of a customer, by name.

@@ -2,4 +2,5 @@
 
 pub(super) mod bookkeeping;
 pub mod books_query;
+pub mod open_items;
 mod unpriced;

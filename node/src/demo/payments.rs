@@ -1,0 +1,54 @@
+//! The demo's customers get profiles and cards, and pay their bills or fall behind.
+
+use anyhow::Result;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_client::client::Client;
+use reckoner_client::proto::{ListPayersRequest, PutInstrumentRequest, ReceiveRequest, UpdateProfileRequest};
+
+use super::town::{Customer, PaymentHabit};
+
+const CALLS_AT_ONCE: usize = 32;
+
+/// Idempotent, like every step of the demo.
+pub async fn add_profiles_and_cards(client: &Client, town: &[Customer]) -> Result<Option<()>> {
+    let add = async |own: &Customer| -> Result<()> {
+        let (customer, email) = (own.id().to_owned(), Some(format!("billing@{}.example", own.id())));
+        let profile =
+            UpdateProfileRequest { customer: customer.clone(), name: Some(own.name()), email, ..Default::default() };
+        client.update_profile(profile).await?;
+        if let PaymentHabit::Card(token) = own.payment_habit() {
+            let [name, kind, token] = ["visa", "card", token].map(str::to_owned);
+            client.put_instrument(PutInstrumentRequest { customer, name, kind, token, ..Default::default() }).await?;
+        }
+        Ok(())
+    };
+    stream::iter(town).map(add).buffer_unordered(CALLS_AT_ONCE).try_collect().await.map(Some)
+}
+
+/// Records the cheques for the bills so far. `None` while a good card has not been charged for a bill that is due.
+pub async fn collect(client: &Client, town: &[Customer]) -> Result<Option<()>> {
+    let is_settled = async |own: &Customer| -> Result<bool> {
+        let request = ListPayersRequest { customer: own.id().to_owned(), ..Default::default() };
+        let Some(payer) = client.list_payers(request).await?.payers.pop() else { return Ok(true) };
+        let bills = payer.items.into_iter().filter(|item| item.kind == "bill");
+        let PaymentHabit::Cheque(months) = own.payment_habit() else {
+            let is_collected = bills.into_iter().all(|bill| !matches!(&*bill.state, "overdue" | "under_way"));
+            return Ok(is_collected || own.payment_habit() != PaymentHabit::Card("tok_visa"));
+        };
+        for bill in bills.take(months).filter(|bill| bill.state != "settled") {
+            let (customer, reference) = (own.id().to_owned(), format!("cheque for {}", bill.name));
+            client
+                .receive(ReceiveRequest {
+                    customer,
+                    reference,
+                    amount: bill.open,
+                    items: vec![bill.name],
+                    ..Default::default()
+                })
+                .await?;
+        }
+        Ok(true)
+    };
+    let settled: Vec<bool> = stream::iter(town).map(is_settled).buffer_unordered(CALLS_AT_ONCE).try_collect().await?;
+    Ok((!settled.contains(&false)).then_some(()))
+}

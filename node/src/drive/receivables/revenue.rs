@@ -1,0 +1,165 @@
+//! Reads the revenue of the bills that a slot's stored totals do not include yet, and adds it to them in the
+//! background. `reckoner_shard::books::revenue` has the rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::codec;
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::event::{Event, EventKind};
+use reckoner_shard::books::revenue::RevenueSums;
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::issued_month::MonthPages;
+use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::SlotData;
+
+use crate::base::workers;
+use crate::peers::contents;
+use crate::peers::feed::{self, EventFilter};
+use crate::peers::history::{self, CyclesWith};
+use crate::replica::shard::Shard;
+use crate::routing::books;
+use crate::routing::context::Context;
+use crate::store::bills::BillStore as _;
+
+/// Slots whose totals share a log entry.
+const ENTRY_SLOTS: usize = 32;
+
+/// The customer, the payer and the number of a bill.
+type BillKey = (AccountId, AccountId, u64);
+
+/// The bills of a slot since its stored totals.
+#[derive(Default)]
+pub struct RecentRevenue {
+    pub sums: RevenueSums,
+    pub bills: u64,
+    /// They are missing from the sums.
+    pub unreadable_bills: u64,
+}
+
+/// Reads slots one after the other, and keeps the terms that it has prepared for the next one.
+pub struct RevenueReader<'a> {
+    context: &'a Arc<Context>,
+    view: &'a View,
+    writers: PlainWriters,
+}
+
+impl<'a> RevenueReader<'a> {
+    pub fn new(context: &'a Arc<Context>, view: &'a View) -> RevenueReader<'a> {
+        RevenueReader { context, view, writers: PlainWriters::default() }
+    }
+
+    /// # Errors
+    /// The slot's event feed cannot be read.
+    pub async fn read(&mut self, data: &Arc<SlotData>) -> Result<RecentRevenue, String> {
+        let bills = recent_bills(self.context, data).await?;
+        if bills.is_empty() {
+            return Ok(RecentRevenue::default());
+        }
+        let (context, own, mut writers) = (self.context.clone(), data.clone(), std::mem::take(&mut self.writers));
+        let read = move || (in_bulk(&context, &own, bills, &mut writers), writers);
+        let (mut recent, others);
+        ((recent, others), self.writers) =
+            workers::run(self.context.workers.as_ref(), read).await.map_err(|lost| lost.to_string())?;
+        for (cycle, bill) in others {
+            match self.by_itself(data, cycle, &bill).await {
+                Some(body) => recent.sums.add_bill(&body),
+                None => recent.unreadable_bills += 1,
+            }
+        }
+        Ok(recent)
+    }
+
+    /// Fetches from other nodes what is missing on this one.
+    async fn by_itself(&self, data: &SlotData, cycle: CycleId, (root, payer, number): &BillKey) -> Option<BillBody> {
+        let CyclesWith { cycles, mut in_page } =
+            history::cycles_with(self.context, self.view, root, cycle).await.ok()?;
+        let mut bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle));
+        let hash = bills.find(|(_, own)| (&own.payer, own.number) == (payer, *number))?.1.body_hash;
+        drop(bills);
+        let bytes = match in_page.remove(&hash) {
+            Some(bytes) => bytes.into(),
+            None => contents::read(self.context, ContentId { cycle, slot: data.slot, hash }).await.ok()?,
+        };
+        workers::run(self.context.workers.as_ref(), move || codec::decode(&bytes).ok()).await.ok()?
+    }
+}
+
+async fn recent_bills(context: &Arc<Context>, data: &SlotData) -> Result<BTreeMap<CycleId, Vec<BillKey>>, String> {
+    let (feed, types, mut after) = (&data.books.feed, ["bill.issued".to_owned()], data.books.revenue.read_to);
+    let mut bills: BTreeMap<CycleId, Vec<BillKey>> = BTreeMap::new();
+    while after < feed.last {
+        let filter = EventFilter { since: Timestamp::FIRST, types: &types, customer: "" };
+        let run = feed::read(context, (data.slot, feed), after, filter).await?;
+        for (_, event) in run.events {
+            if let Event {
+                customer: Some(root),
+                payer: Some(payer),
+                kind: EventKind::BillIssued { number, cycle, .. },
+                ..
+            } = event
+            {
+                bills.entry(cycle).or_default().push((root, payer, number));
+            }
+        }
+        after = run.read_to;
+    }
+    Ok(bills)
+}
+
+/// The sums of the bills that this node's disk has, and the other bills.
+fn in_bulk(
+    context: &Context,
+    data: &SlotData,
+    bills: BTreeMap<CycleId, Vec<BillKey>>,
+    writers: &mut PlainWriters,
+) -> (RecentRevenue, Vec<(CycleId, BillKey)>) {
+    let (mut recent, mut others) = (RecentRevenue::default(), Vec::new());
+    let content = |id: &ContentId| context.bills.get(id).ok().flatten().map(Vec::from);
+    for (cycle, bills) in bills {
+        recent.bills += bills.len() as u64;
+        let pages = MonthPages::read(data, cycle, &content);
+        let month = pages.by_customer();
+        for bill in bills {
+            let mut body = || {
+                let listed = month.bills(data.roots.get(data.roots.number_of(&bill.0)?)?)?;
+                let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
+                month.body(listed, context.catalogues.as_ref(), writers)
+            };
+            match body() {
+                Some(body) => recent.sums.add_bill(&body),
+                None => others.push((cycle, bill)),
+            }
+        }
+    }
+    (recent, others)
+}
+
+/// Brings the totals of a shard's slots up to date. It does nothing during a close, which needs the processor more.
+pub async fn store_totals(context: Arc<Context>, shard: Shard) -> Result<bool, String> {
+    let _turn = context.backfill_turns.acquire().await;
+    let behind = shard.inspect(|state| state.slots_with_new_events()).await.map_err(|error| error.to_string())?;
+    let mut writers = PlainWriters::default();
+    for slots in behind.chunks(ENTRY_SLOTS) {
+        let view = shard.view_of_slots(slots.to_vec()).await.map_err(|error| error.to_string())?.view;
+        let (mut reader, mut commands) = (RevenueReader { context: &context, view: &view, writers }, Vec::new());
+        let mut added = 0;
+        for data in slots.iter().filter_map(|slot| view.slot(*slot)) {
+            // A report names what cannot be read. The next round tries it again.
+            let Ok(RecentRevenue { sums, bills, unreadable_bills: 0 }) = reader.read(data).await else { continue };
+            added += bills;
+            let (after, until, rows) = (data.books.revenue.read_to, data.books.feed.last, sums.rows().collect());
+            commands.push(books::command(&context, (data.slot, SlotAction::AddRevenue { after, until, rows })));
+        }
+        writers = reader.writers;
+        if !commands.is_empty() {
+            shard.command(&commands).await.map_err(|error| error.to_string())?;
+            context.counts.revenue_bills.inc_by(added);
+        }
+    }
+    Ok(false)
+}

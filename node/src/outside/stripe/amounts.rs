@@ -1,0 +1,50 @@
+//! Amounts as Stripe writes them: integers in a unit that is not always the currency's minor unit.
+
+use reckoner_shard::base::id::Currency;
+use reckoner_shard::base::money::{Money, SCALE};
+use reckoner_shard::base::wide::{Rounding, power_of_ten};
+
+/// Stripe lists UGX here too, but its table of special cases says that UGX and ISK take two decimals.
+const ZERO_DECIMALS: [&str; 15] =
+    ["BIF", "CLP", "DJF", "GNF", "JPY", "KMF", "KRW", "MGA", "PYG", "RWF", "VND", "VUV", "XAF", "XOF", "XPF"];
+
+/// The value of Stripe's unit, in steps of [`Money`].
+fn unit_of(currency: Currency) -> i128 {
+    let decimals = if ZERO_DECIMALS.contains(&currency.as_str()) { 0 } else { currency.minor_unit().max(2) };
+    power_of_ten(SCALE - decimals)
+}
+
+/// `None` if Stripe cannot charge exactly this amount.
+pub fn to_stripe(amount: &str, currency: &str) -> Option<i128> {
+    let (amount, unit) = (amount.parse::<Money>().ok()?, unit_of(currency.parse().ok()?));
+    (amount.0 % unit == 0).then_some(amount.0 / unit)
+}
+
+/// A decimal with the currency's decimal places. `currency` may be in lower case.
+pub fn from_stripe(units: i64, currency: &str) -> Option<String> {
+    let currency: Currency = currency.to_ascii_uppercase().parse().ok()?;
+    let amount = Money(i128::from(units) * unit_of(currency)).round(currency.minor_unit() as i32, Rounding::HalfUp)?;
+    Some(amount.digits(currency))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_currency_has_the_unit_that_stripe_documents() {
+        for (amount, currency, units) in [
+            ("10.99", "USD", 1_099),
+            ("500", "JPY", 500),
+            ("5", "ISK", 500),
+            ("5", "UGX", 500),
+            ("10.45", "HUF", 1_045),
+            ("5.120", "KWD", 5_120),
+            ("7.00", "MGA", 7),
+        ] {
+            assert_eq!(to_stripe(amount, currency), Some(units.into()), "{currency}");
+            assert_eq!(from_stripe(units, &currency.to_lowercase()).as_deref(), Some(amount));
+        }
+        assert_eq!(to_stripe("7.20", "MGA"), None);
+    }
+}

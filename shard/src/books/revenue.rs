@@ -1,0 +1,175 @@
+//! Revenue by month and service: the share of one bill, and a slot's stored totals.
+//!
+//! Reading a bill again costs about as much as closing it, so a report over all customers cannot read them all. The
+//! leader adds up each bill once, some time after it is issued. A report reads only the bills since then.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::packed::in_one_piece;
+use crate::base::time::{CycleId, Period};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::order::Stage;
+
+/// The weight of a whole month when a fee is spread.
+const MONTH_WEIGHT: i128 = 1 << 40;
+
+/// One service's unrounded amounts in one month and currency.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RevenueRow {
+    pub month: CycleId,
+    pub currency: Currency,
+    /// Empty for amounts that belong to no service.
+    pub service: Box<str>,
+    /// Billed for this month's cycle, without tax and without prepayments that are not used yet.
+    pub revenue: Money,
+    /// The share of subscription fees that pays for this month.
+    pub recurring: Money,
+}
+
+/// Rows that are being added up: revenue and recurring revenue.
+#[derive(Clone, Debug, Default)]
+pub struct RevenueSums(BTreeMap<(Currency, CycleId), BTreeMap<Box<str>, [i128; 2]>>);
+
+/// The revenue of a slot's bills.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RevenueTotals {
+    /// The number of the last event whose bill is included.
+    pub read_to: u64,
+    /// Encoded one after the other, which takes a third of the memory.
+    #[serde(serialize_with = "in_one_piece")]
+    rows: Arc<Vec<u8>>,
+}
+
+impl RevenueTotals {
+    pub fn rows(&self) -> impl Iterator<Item = RevenueRow> {
+        let mut rest = &self.rows[..];
+        std::iter::from_fn(move || {
+            let row;
+            (row, rest) = postcard::take_from_bytes(rest).ok()?;
+            Some(row)
+        })
+    }
+
+    /// Adds the rows of the events after `after` and up to `until`. Returns false if the totals do not end at `after`.
+    pub fn add(&mut self, (after, until): (u64, u64), rows: &[RevenueRow]) -> bool {
+        if after != self.read_to || until <= after {
+            return false;
+        }
+        self.read_to = until;
+        if !rows.is_empty() {
+            let mut sums = RevenueSums::default();
+            self.rows().chain(rows.iter().cloned()).for_each(|row| sums.add_row(&row));
+            let append = |bytes, row| postcard::to_extend(&row, bytes).expect("a vector takes any number of bytes");
+            self.rows = Arc::new(sums.rows().fold(Vec::new(), append).as_slice().to_vec());
+        }
+        true
+    }
+}
+
+impl RevenueSums {
+    /// By currency, month and service. Rows of zeros are left out.
+    pub fn rows(&self) -> impl Iterator<Item = RevenueRow> {
+        self.0.iter().flat_map(|(&(currency, month), services)| {
+            services.iter().filter(|(_, sums)| **sums != [0, 0]).map(move |(service, sums)| {
+                let (service, [revenue, recurring]) = (service.clone(), sums.map(Money));
+                RevenueRow { month, currency, service, revenue, recurring }
+            })
+        })
+    }
+
+    pub fn add_row(&mut self, row: &RevenueRow) {
+        self.add((row.currency, row.month), &row.service, [row.revenue.0, row.recurring.0]);
+    }
+
+    /// Adds an issued bill or credit note. Its revenue is its amount payable without taxes, less the prepayments that
+    /// it sells, plus those that it uses. The part that no line explains, such as rounding, belongs to no service.
+    pub fn add_bill(&mut self, body: &BillBody) {
+        let converted = |amount| match &body.exchange {
+            Some(exchange) => exchange.converted(Money(amount)).unwrap_or_default().0,
+            None => amount,
+        };
+        let (key, mut rest) = ((body.currency, body.cycle), body.payable.0);
+        let service_of = |line: &Line| body.item(line).map_or("", |item| item.series.service.as_str());
+        for lines in body.lines.chunk_by(|one, next| service_of(one) == service_of(next)) {
+            let lines_without_rounding = || lines.iter().filter(|line| line.kind() != LineKind::Rounding);
+            let all: i128 = lines_without_rounding().map(|line| line.amount.0).sum();
+            let revenue: i128 =
+                lines_without_rounding().filter(|line| is_revenue(body, line)).map(|line| line.amount.0).sum();
+            rest -= converted(all);
+            self.add(key, service_of(&lines[0]), [converted(revenue), 0]);
+        }
+        self.add(key, "", [rest, 0]);
+
+        // A credit note for an unused prepayment takes back no revenue.
+        for item in body.items.iter().filter(|_| body.refund.is_some() && !body.is_void()) {
+            let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
+            let amount = body.balances.iter().find(|own| own.key == unused).map_or(0, |own| own.change.0);
+            self.add(key, &item.series.service, [converted(amount), 0]);
+        }
+
+        for line in &body.lines {
+            if let Some(period) = recurring_period(body, line) {
+                self.spread(body.currency, service_of(line), converted(line.amount.0), period);
+            }
+        }
+    }
+
+    /// Each whole month of the period gets the same share, whatever its number of days.
+    fn spread(&mut self, currency: Currency, service: &str, amount: i128, period: Period) {
+        let months =
+            std::iter::successors(Some(period.from.cycle()), |month| Some(month.next()).filter(|next| next > month));
+        let months = months.take_while(|month| month.start() < period.until);
+        let weight = |month: CycleId| {
+            let covered = period.until.min(month.end()).0 - period.from.max(month.start()).0;
+            i128::from(covered) * MONTH_WEIGHT / i128::from(month.end().0 - month.start().0)
+        };
+        let whole = months.clone().map(weight).sum::<i128>().max(1);
+        for month in months {
+            let share = multiply_divide(amount, weight(month), whole, Rounding::HalfUp).unwrap_or_default();
+            self.add((currency, month), service, [0, share]);
+        }
+    }
+
+    fn add(&mut self, key: (Currency, CycleId), service: &str, amounts: [i128; 2]) {
+        if amounts == [0, 0] {
+            return;
+        }
+        let services = self.0.entry(key).or_default();
+        match services.get_mut(service) {
+            Some(sums) => *sums = [sums[0].saturating_add(amounts[0]), sums[1].saturating_add(amounts[1])],
+            None => drop(services.insert(service.into(), amounts)),
+        }
+    }
+}
+
+fn is_revenue(body: &BillBody, line: &Line) -> bool {
+    let sells_prepayment = |clause: &str| {
+        line.stage == Stage::Fees
+            && body.balances.iter().any(|own| own.key.kind == BalanceKind::Purchase && *own.key.of == *clause)
+    };
+    !matches!(line.kind(), LineKind::Tax | LineKind::Prepaid)
+        && !matches!(&line.source, Source::Clause { clause, .. } if sells_prepayment(clause.as_str()))
+}
+
+/// The time that a recurring fee pays for. Its discounts and the tax in its price follow the fee.
+fn recurring_period(body: &BillBody, line: &Line) -> Option<Period> {
+    let of_fee = |line: &Line| match &line.source {
+        Source::Fee { part, .. } => Some(*part).filter(|part| part.from < part.until),
+        _ => None,
+    };
+    match line.kind() {
+        LineKind::Fee => of_fee(line),
+        LineKind::Discount | LineKind::Surcharge | LineKind::InPrices if body.item(line)?.meter.is_none() => {
+            let parts = body.lines.iter().filter(|own| own.item == line.item).filter_map(of_fee);
+            parts.reduce(|all, part| Period { from: all.from.min(part.from), until: all.until.max(part.until) })
+        }
+        _ => None,
+    }
+}

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
-    bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, rejoin,
-    reshard, roofline, rows,
+    bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, receivables,
+    rejoin, reshard, roofline, rows,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -168,6 +168,11 @@ enum Scenario {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..))]
         payers: u32,
     },
+    /// Times the receivables and revenue reports over all payers, and the import of one payer's bank transfers
+    Receivables {
+        #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(200..))]
+        payers: u32,
+    },
     /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
     Family {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..4_000_000))]
@@ -293,6 +298,7 @@ async fn start() -> Result<()> {
         }
         Scenario::Months(options) => population_months::run(&options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
+        Scenario::Receivables { payers } => receivables::run(payers).await,
         Scenario::Years { customers, months, output } => {
             let run = closes::years(customers, months).await?;
             match output {

@@ -149,9 +149,9 @@ class FakeStripe:
             account.fail_refund(account.find("refund", refund_id))
 
     def advance(self, seconds: float) -> None:
-        """Moves the account's clock forward. Rate limits and delays stay on real time."""
-        with self._locked() as account:
-            account.offset += seconds
+        """Moves the account's clock, backwards only before its first use. Rate limits and delays stay on real time."""
+        with self._lock:
+            self._account.offset += seconds
 
     def forget_events(self) -> None:
         with self._locked() as account:

@@ -22,7 +22,7 @@ class Store:
 
     def __init__(self) -> None:
         self.offset = 0.0
-        self.now = int(time.time())
+        self.now = 0
         self.request: Json = {"id": None, "idempotency_key": None}
         self.objects: dict[str, Json] = {}
         # Objects in order of creation, by type and owner. The owner `None` lists all objects of the type.

@@ -13,6 +13,7 @@ pub mod overload;
 mod population;
 pub mod population_months;
 pub mod read;
+pub mod receivables;
 pub mod rejoin;
 pub mod reshard;
 pub mod roofline;

@@ -1,0 +1,174 @@
+"""Email to customers, received by a real SMTP server on loopback."""
+
+import email
+import email.policy
+import logging
+import re
+import shlex
+import warnings
+
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+from harness import free_address, wait_until
+from shop import ShopTest
+
+logging.getLogger("mail.log").setLevel(logging.ERROR)
+
+
+class Inbox:
+    def __init__(self):
+        self.mails = []
+        self.replies = {}
+
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        if address in self.replies:
+            return self.replies[address]
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    async def handle_DATA(self, server, session, envelope):
+        self.mails.append((envelope.rcpt_tos, email.message_from_bytes(envelope.content, policy=email.policy.default)))
+        return "250 OK"
+
+    def subjects(self):
+        return sorted((recipients[0].split("@")[0], mail["Subject"]) for recipients, mail in self.mails)
+
+    def take(self, customer, subject):
+        def found():
+            return [own for to, own in self.mails if to == [f"{customer}@example.com"] and subject in own["Subject"]]
+
+        wait_until(f"{customer} has an email about '{subject}'", found)
+        return found()[0]
+
+
+def text_of(mail):
+    return mail.get_body().get_content()
+
+
+def files_of(mail):
+    return [(part.get_filename(), part.get_content()[:5]) for part in mail.iter_attachments()]
+
+
+class MailTest(ShopTest):
+    def setUp(self):
+        super().setUp()
+        warnings.filterwarnings("ignore", "Requiring AUTH")
+        self.inbox, self.password, address = Inbox(), b"correct horse", free_address()
+        server = Controller(
+            self.inbox,
+            "127.0.0.1",
+            int(address.split(":")[1]),
+            authenticator=lambda *call: AuthResult(success=call[-1] == (b"shop", self.password), handled=False),
+            auth_required=True,
+            auth_require_tls=False,
+        )
+        server.start()
+        self.addCleanup(server.stop)
+        self.shop.configure(
+            smtp_server=f"smtp://{address}",
+            smtp_user="shop",
+            smtp_password_file=self.shop.write("password", "correct horse\n"),
+            mail_from="Example Cloud <billing@example.com>",
+            public_url="https://billing.example.com",
+        )
+
+    def failures(self):
+        return {own["customer"]: own for own in self.shop.json("mail list", (0, 2))["failures"]}
+
+    def test_invoices_receipts_and_reminders_are_sent_once_with_their_pdf(self):
+        self.shop.open()
+        self.shop.sign_up("acme", "late", "berlin")
+        self.shop.run("customers update berlin --language de")
+        self.shop.bill("2026-09", {"acme": 1200, "late": 800, "berlin": 500})
+        invoice = self.inbox.take("acme", "Invoice acme-0001 from Example Cloud Ltd")
+        self.assertEqual(files_of(invoice), [("acme-0001.pdf", b"%PDF-")])
+        for expected in ("Hello Acme Ltd,", "120.00 EUR", "due on 2026-10-06", "IBAN IE29"):
+            self.assertIn(expected, text_of(invoice))
+        self.inbox.take("berlin", "Rechnung berlin-0001")
+
+        token = re.search(r"https://billing.example.com/c/#(\S+)", text_of(invoice))[1]
+        paths = ["customers/acme/bills", "customers/late/bills", "receivables"]
+        self.assertEqual([self.shop.call(f"GET /v1/{path}", token)[0] for path in paths], [200, 404, 403])
+        self.assertEqual(self.shop.call("GET /v1/customers/acme/bills", token[:-4] + "AAAA")[0], 401)
+        self.shop.request("DELETE /v1/customers/acme/links")
+        wait_until("the link is revoked", lambda: self.shop.call("GET /v1/customers/acme/bills", token)[0] == 401)
+
+        for customer, amount in [("acme", 120), ("berlin", 50), ("late", 30)]:
+            self.shop.run(f"payments receive --customer {customer} --reference cash --amount {amount}")
+        self.assertEqual(files_of(self.inbox.take("acme", "Receipt")), [("acme-0001.pdf", b"%PDF-")])
+        self.shop.run("bills refund --customer acme --bill acme-0001 --amount 20 --reason outage")
+        self.assertIn("20.00 EUR", text_of(self.inbox.take("acme", "Credit note acme-0002")))
+
+        self.shop.set_clock("2026-10-11T09:00:00")
+        reminder = self.inbox.take("late", "Payment reminder: 50.00 EUR overdue")
+        self.assertEqual(files_of(reminder), [("late-0001.pdf", b"%PDF-")])
+        # Three invoices, three receipts, a credit note and a reminder.
+        self.assertEqual(len(self.inbox.mails), 8, self.inbox.subjects())
+
+    def test_names_stay_text_and_templates_can_be_replaced(self):
+        (self.shop.folder / "templates").mkdir()
+        self.shop.write("templates/en.txt", "[invoice]\r\nSubject: For {name}\r\n\r\nDear {name}, pay {amount}.\r\n")
+        self.shop.configure(mail_templates=self.shop.folder / "templates")
+        self.shop.open()
+        names = {"quote": 'Müller "&" Co <x@example.org>', "coded": "=?utf-8?q?a=0ABcc:_x?= {amount}"}
+        self.shop.sign_up(*names)
+        for customer, name in names.items():
+            self.shop.run(f"customers update {customer} --name {shlex.quote(name)}")
+        self.shop.bill("2026-09", dict.fromkeys(names, 100))
+        for customer, name in names.items():
+            mail = self.inbox.take(customer, "For ")
+            [recipient] = mail["To"].addresses
+            shown = [text.replace("\u2060", "") for text in (recipient.display_name, mail["Subject"])]
+            self.assertEqual([recipient.addr_spec, *shown], [f"{customer}@example.com", name, f"For {name}"])
+            self.assertEqual((mail["Bcc"], text_of(mail).strip()), (None, f"Dear {name}, pay 10.00 EUR."))
+
+    def test_failures_are_retried_and_listed(self):
+        self.password = b"changed"
+        self.inbox.replies = {"full@example.com": "452 mailbox full", "gone@example.com": "550 no such user"}
+        self.shop.open()
+        self.shop.sign_up("acme", "full", "gone", "nameless")
+        self.shop.run("customers update nameless --email ''")
+        self.shop.bill("2026-09", {"acme": 100, "full": 100, "gone": 100, "nameless": 100})
+        wait_until("the login fails", lambda: "535" in self.shop.request("GET /v1/mail/failures")["server_problem"])
+        self.assertEqual(self.inbox.mails, [])
+
+        self.password = b"correct horse"
+        self.shop.set_clock("2026-10-06T09:10:00")
+        self.inbox.take("acme", "Invoice")
+        wait_until("three emails have failed", lambda: len(self.failures()) == 3)
+        failures = self.failures()
+        self.assertEqual([name for name, own in failures.items() if own.get("retry_at")], ["full"])
+        self.assertIn("no such user", failures["gone"]["reason"])
+        self.assertIn("mail", [kind for kind, _ in self.shop.tasks()])
+
+        del self.inbox.replies["full@example.com"]
+        self.shop.set_clock("2026-10-06T09:20:00")
+        self.inbox.take("full", "Invoice full-0001")
+        self.shop.run("customers update gone --email back@example.com")
+        self.shop.run(f"mail retry {failures['gone']['event']}")
+        self.shop.run(f"mail dismiss {failures['nameless']['event']}")
+        self.inbox.take("back", "Invoice gone-0001")
+        wait_until("the list is empty", lambda: not self.failures())
+        self.assertEqual(len(self.inbox.mails), 3)
+
+    def test_nothing_is_sent_after_a_restore_until_it_is_reconciled(self):
+        self.shop.open()
+        self.shop.sign_up("acme", "late")
+        self.shop.bill("2026-09", {"acme": 1200, "late": 800})
+        wait_until("the invoices are sent", lambda: len(self.inbox.mails) == 2)
+        self.shop.run("cluster backup --to backup")
+        self.shop.restore("backup")
+
+        # The restored ledger does not know yet that acme has paid.
+        self.shop.set_clock("2026-10-11T09:00:00")
+        self.shop.run("bills create --customer late --reference extra --line Training 1 40")
+        self.shop.await_balance("late", "120")
+        self.shop.run("payments receive --customer acme --reference cash --amount 120")
+        self.shop.run("cluster shards check --watch")
+        self.assertEqual((len(self.inbox.mails), sum(self.shop.metric("reckoner_mail_total"))), (2, 0))
+
+        self.shop.run("payments reconcile --resume")
+        self.inbox.take("late", "Invoice late-0002")
+        self.inbox.take("late", "Payment reminder")
+        self.inbox.take("acme", "Receipt")
+        self.assertNotIn("reminder", str([own for own in self.inbox.subjects() if own[0] == "acme"]))

@@ -17,11 +17,15 @@ import { PriceChange, Prices } from "./pages/prices";
 import { Reference } from "./pages/reference";
 import { Usage } from "./pages/usage";
 import { Work } from "./pages/work";
+import { Receivables } from "./receivables/page";
+import { Revenue } from "./receivables/revenue";
 import { Card, Dialog, Field, Form, Notice, Opener, Page, sentence, Table, Time } from "./ui";
 
 /** Address, name, the key after `g`, and the calls of which a token needs one. */
 const SECTIONS: [string, string, string, Operation[]][] = [
   ["bills", "Bills", "b", ["Bills.Overview"]],
+  ["receivables", "Receivables", "r", ["Receivables.Ageing"]],
+  ["revenue", "Revenue", "v", ["Receivables.Revenue"]],
   ["prices", "Prices", "p", ["Documents.ListCatalogues"]],
   ["customers", "Customers", "c", ["Documents.ListAccounts"]],
   ["usage", "Usage", "u", ["Documents.ListAccounts"]],
@@ -40,6 +44,10 @@ function pageOf([section, first, second]: string[], query: Query) {
       return second ? <IssuedBill customer={first} number={second} query={query} /> : <Bills query={query} />;
     case "estimates":
       return <Estimate customer={first} cycle={second} query={query} />;
+    case "receivables":
+      return <Receivables query={query} />;
+    case "revenue":
+      return <Revenue query={query} />;
     case "prices":
       if (!first) return <Prices query={query} />;
       if (!may("Documents.Effect")) return <Nowhere />;

@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { useState } from "preact/hooks";
 import { call, session } from "./api";
+import { CheckoutResult } from "./collection/checkout";
 import { Frame } from "./frame";
 import { useLoad, useRoute } from "./hooks";
 import { monthAfter, thisMonth } from "./numbers";
@@ -24,13 +25,16 @@ async function read() {
 }
 
 function Overview({ customer, name }: { customer: string; name: string }) {
-  const payers = usePayers(customer);
+  const [revision, setRevision] = useState(0);
+  const refresh = () => setRevision((last) => last + 1);
+  const payers = usePayers(customer, revision);
   return (
     <Page title={name}>
-      <OwnBooks state={payers} />
+      <CheckoutResult customer={customer} onComplete={refresh} />
+      <OwnBooks state={payers} onChange={refresh} />
       <SoFar customer={customer} cycles={[monthAfter(thisMonth(), -1), thisMonth()]} />
-      <div class="columns">
-        <BillList customer={customer} />
+      <div class="columns wide-first">
+        <BillList customer={customer} revision={revision} />
         <Terms customer={customer} />
       </div>
       {payers.value?.filter(hasBooks).map((own) => (

@@ -48,7 +48,9 @@ export function Card(props: { title?: string; actions?: Children; children?: Chi
   );
 }
 
-export function Figures({ of }: { of: ([name: string, value: Children, note?: Children] | false | undefined)[] }) {
+export type Figure = [name: string, value: Children, note?: Children] | false | undefined;
+
+export function Figures({ of }: { of: Figure[] }) {
   return (
     <dl class="figures">
       {of.map(
@@ -74,7 +76,7 @@ const TONES: Record<string, Tone> = {
   ...{ grace: "warn", closing: "warn", running: "warn", degraded: "warn", draining: "warn", paused: "warn" },
   ...{ refused: "bad", lost: "bad", unavailable: "bad", different: "bad", split: "bad" },
   ...{ received: "good", paid: "good", settled: "good", good: "good", on: "good" },
-  ...{ contested: "warn", unknown: "warn", weak: "warn", unplaced: "warn", off: "warn" },
+  ...{ contested: "warn", disputed: "warn", unknown: "warn", weak: "warn", unplaced: "warn", off: "warn" },
   ...{ overdue: "bad", returned: "bad", unclear: "bad", dead: "bad" },
 };
 
@@ -85,6 +87,7 @@ const LABELS: Record<string, string> = {
   ...{ weak: "soft decline", dead: "unusable", asked: "evidence requested", taken: "funds withdrawn" },
   ...{ unplaced: "unmatched", set_aside: "undelivered", step: "dunning", terms: "collection policy" },
   ...{ dispute: "card dispute", untold: "inconclusive", one_off: "one-off invoice" },
+  ...{ minimum: "below the minimum charge" },
 };
 export const labelOf = (value: string) => LABELS[value] ?? value.replaceAll("_", " ");
 

@@ -24,6 +24,9 @@ export function CreditNoteForm({ bill, left }: { bill: Bill; left: string }) {
 
     const less = (total: string) => sum([total, `-${amount}`]);
     const rows: Comparison[] = [{ name: "Bill total less credit notes", before: left, after: less(left), currency }];
+    const excess = bill.unpaid && exact(amount) > exact(bill.unpaid) ? sum([amount, `-${bill.unpaid}`]) : "";
+    if (bill.unpaid)
+      rows.push({ name: "Unpaid", before: bill.unpaid, after: excess ? "0" : less(bill.unpaid), currency });
     const effect = (
       <>
         <p>
@@ -31,6 +34,12 @@ export function CreditNoteForm({ bill, left }: { bill: Bill; left: string }) {
           cannot be undone.
         </p>
         <BeforeAfter rows={rows} />
+        {excess && bill.payment_status !== "written_off" && (
+          <p>
+            The credit note exceeds the unpaid amount by {amountIn(excess, currency)}. The excess pays other bills, or
+            remains as unapplied cash that can be refunded.
+          </p>
+        )}
       </>
     );
     return { fields: { customer, number: bill.number, amount, reason, reference }, effect };

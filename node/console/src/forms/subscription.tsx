@@ -28,7 +28,7 @@ const CANCELLATIONS: Choices = [
 ];
 
 const PRORATIONS: Choices = [
-  ["", "Default: prorate an upgrade, defer a downgrade"],
+  ["", "Prorate upgrades, defer downgrades"],
   ["time", "Prorate by days"],
   ["difference", "Charge the full difference for this period"],
   ["full", "Start a new period, without a credit"],

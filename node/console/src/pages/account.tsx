@@ -2,9 +2,10 @@
 import type { ComponentChildren as Children } from "preact";
 import { useState } from "preact/hooks";
 import { call, download, print, printedNumber, type Schemas } from "../api";
+import { DueAndStatus, PaymentStatus, unpaidPart } from "../collection/bill-status";
 import { link, useLoad } from "../hooks";
 import { groups, money, monthName, number, rounded, sum } from "../numbers";
-import { Action, Bar, Card, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
+import { Action, Bar, Card, Day, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
 
 /** The estimates of those of some cycles that have one. */
 export function SoFar({ customer, cycles, revision }: { customer: string; cycles: string[]; revision?: number }) {
@@ -71,31 +72,42 @@ export function BillList({ customer, revision }: { customer: string; revision?: 
                           </>
                         )}
                         <div class="narrow quiet">{month(bill)}</div>
+                        <div class="narrow">
+                          <DueAndStatus of={bill} />
+                        </div>
                       </>
                     ),
                 },
                 {
                   name: "Month",
-                  as: "wide",
+                  as: "wide wrap",
                   cell: month,
                 },
                 { name: "Issued", as: "wide", cell: (bill) => <Time at={bill.issued_at} dayOnly /> },
+                { name: "Due", as: "wide", cell: (bill) => <Day of={bill.due} /> },
+                { name: "Payment", as: "wide", cell: (bill) => <PaymentStatus of={bill} /> },
                 {
                   name: "Total",
                   as: "number",
-                  cell: (bill) => `${bill.currency}\u00a0${money(bill.payable, bill.currency)}`,
+                  cell: (bill) => (
+                    <>
+                      {`${bill.currency}\u00a0${money(bill.payable, bill.currency)}`}
+                      <div class="quiet wrap">{unpaidPart(bill, bill.payable, bill.currency)}</div>
+                    </>
+                  ),
                 },
                 {
                   name: "Invoice",
                   as: "number",
-                  cell: (bill) => bill.number && <Action label="Print" action={() => print(customer, bill.number)} />,
-                },
-                {
-                  name: "Download",
-                  as: "number",
                   cell: ({ number }) =>
                     number && (
-                      <Action label="PDF" action={() => download("Bills.Print", { customer, number, format: "pdf" })} />
+                      <div class="actions stacked">
+                        <Action label="Print" action={() => print(customer, number)} />
+                        <Action
+                          label="PDF"
+                          action={() => download("Bills.Print", { customer, number, format: "pdf" })}
+                        />
+                      </div>
                     ),
                 },
               ]}

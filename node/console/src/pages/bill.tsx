@@ -1,5 +1,6 @@
 // One bill or estimate. A line opens into why it is so; each step leads on to the price, the clause or the counter.
 import { call, download, may, print, printedNumber, type Schemas } from "../api";
+import { paymentFigures } from "../collection/bill-status";
 import { CreditNoteForm } from "../forms/credit-note";
 import { changed, filter, link, type Query, useLoad } from "../hooks";
 import {
@@ -231,6 +232,7 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
             <Time at={bill.issued_at} dayOnly />,
             <span title={bill.body_hash}>hash {bill.body_hash.slice(0, 12)}</span>,
           ],
+          ...paymentFigures(bill, detail),
         ]}
       />
       {paidBack && (

@@ -1,6 +1,7 @@
 // A month of all customers: what it comes to, what needs somebody, closing it and exporting it.
 import { useState } from "preact/hooks";
 import { call, download, events, may, Problem, type Schemas } from "../api";
+import { OverviewPayment } from "../collection/bill-status";
 import { changed, link, type Query, useLoad } from "../hooks";
 import {
   change,
@@ -278,11 +279,16 @@ function Payers({ cycle, rows, query, empty }: { cycle: string; rows: Row[]; que
             </>
           ),
         },
+        rows.some((row) => row.bill) && {
+          name: "Payment",
+          as: "wrap",
+          cell: (row) => row.bill && <OverviewPayment row={row} cycle={cycle} />,
+        },
         { name: before, as: "number wide", cell: (row) => amount(row, row.previous) },
         { name: monthName(cycle, false), as: "number strong", cell: (row) => amount(row, row.amount) },
         {
           name: cycle < thisMonth() ? "Change" : `% of ${before.slice(0, 3)}`,
-          as: "number",
+          as: rows.some((row) => row.bill) ? "number wide" : "number",
           cell: (row) => compared(cycle, row.previous, row.amount),
         },
         hasOneCurrency && {

@@ -1,5 +1,6 @@
 // What the console and a customer's own page both show of a payer's books, and the part that only the customer sees.
 import { call, type Schemas } from "../api";
+import { CheckoutButtons } from "../collection/checkout";
 import { Confirmed, Offer, Offers } from "../confirm";
 import { link, useLoad } from "../hooks";
 import { amountIn, count, exact, sum, today } from "../numbers";
@@ -12,7 +13,7 @@ export type Payment = Schemas["Payment"];
 /** Items that one request may name. */
 const ITEMS_MAX = 100;
 
-const ITEM_KINDS: Record<string, string> = {
+export const ITEM_KINDS: Record<string, string> = {
   bill: "Bill",
   credit: "Credit note",
   opening: "Opening balance",
@@ -21,8 +22,8 @@ const ITEM_KINDS: Record<string, string> = {
   payback: "Cash refund",
 };
 
-export const usePayers = (customer: string) =>
-  useLoad(async () => (await call("Payments.ListPayers", { customer })).payers, [customer], 5);
+export const usePayers = (customer: string, revision?: number) =>
+  useLoad(async () => (await call("Payments.ListPayers", { customer })).payers, [customer], 5, revision);
 
 export const hasBooks = (payer: Payer) => !!payer.terms || payer.items.length > 0;
 export const isOpen = (item: Item) => exact(item.open) > 0n;
@@ -90,6 +91,19 @@ function PaymentProgress({ payer, reference }: { payer: Payer; reference: string
   const payment = state.value?.payers[0].payments.find((own) => own.reference === reference);
   const amount = payment && amountIn(payment.amount, payment.currency);
   if (payment?.state === "received") return <Notice tone="good">The payment of {amount} was received.</Notice>;
+  if (payment?.code === "authentication_required") {
+    return (
+      <Notice tone="warn">
+        The card's bank requires the cardholder to confirm this payment (3-D Secure). No bills were paid. Use “Pay by
+        card” on the customer page to pay and confirm.
+      </Notice>
+    );
+  }
+  if (payment?.class === "minimum") {
+    return (
+      <Notice tone="quiet">{amount} is below the minimum card charge. It will be collected with the next bill.</Notice>
+    );
+  }
   if (payment && ["refused", "returned", "dropped"].includes(payment.state)) {
     return (
       <Notice tone="bad">
@@ -112,16 +126,31 @@ function PaymentProgress({ payer, reference }: { payer: Payer; reference: string
 }
 
 /** The books on a customer's own page; nothing where there are none. */
-export function OwnBooks({ state }: { state: ReturnType<typeof usePayers> }) {
+export function OwnBooks({ state, onChange }: { state: ReturnType<typeof usePayers>; onChange(): void }) {
   const payers = state.value?.filter(hasBooks) ?? [];
+  const hasCheckout = useLoad(() => call("Collection.GetCollectionSettings"), []).value?.checkout;
   return (
-    <Offers onClose={state.reload}>
+    <Offers onClose={onChange}>
       <Failure of={state.problem} />
       {payers.map((payer) => (
         <>
           {whose(payer) && <h2>Payer {payer.payer}</h2>}
           <Figures of={payer.balances.flatMap(balanceFigures)} />
-          <Card title={`Open bills${whose(payer)}`} actions={<PayNow payer={payer} />}>
+          <Card
+            title={`Open bills${whose(payer)}`}
+            actions={
+              <>
+                <PayNow payer={payer} />
+                {hasCheckout && <CheckoutButtons payer={payer} />}
+              </>
+            }
+          >
+            {hasCheckout && needsAuthentication(payer) && (
+              <Notice tone="warn">
+                Your bank asked you to confirm the last card payment, so it did not go through. Choose “Pay by card” to
+                pay and confirm.
+              </Notice>
+            )}
             <Table
               label={`Open bills${whose(payer)}`}
               rows={payer.items.filter((own) => isOwed(own) && isOpen(own))}
@@ -138,6 +167,13 @@ export function OwnBooks({ state }: { state: ReturnType<typeof usePayers> }) {
       ))}
     </Offers>
   );
+}
+
+/** Whether the latest collection needs 3-D Secure, and its bills are still unpaid. */
+function needsAuthentication({ payments, items }: Payer) {
+  const latest = payments.findLast((payment) => payment.direction === "in");
+  const isUnpaid = (item: Item) => ["open", "overdue"].includes(item.state) && latest?.covers.includes(item.name);
+  return latest?.code === "authentication_required" && items.some(isUnpaid);
 }
 
 const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` for ${payer.payer}`);

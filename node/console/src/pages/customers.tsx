@@ -280,7 +280,7 @@ function Links({ customer }: { customer: string }) {
       <Form submit="Create link" action={create}>
         <p>
           Anyone with the link can view the bills and usage of this customer, including all of its payers. They can also
-          pay open bills with a saved card or direct debit mandate. They cannot change anything else.
+          pay open bills, and save a card if your payment provider has a hosted page. They cannot change anything else.
         </p>
         <Field label="Expires after (days)">
           <input name="days" type="number" min={1} max={90} defaultValue="7" required />

@@ -1,6 +1,7 @@
 // The books of a customer's payers as a clerk sees them, and what a clerk may do to them.
 import { useState } from "preact/hooks";
 import { call, type Fields, type Operation, Problem } from "../api";
+import { addressOf, MandateAddress } from "../collection/mandate-address";
 import { Confirmed, Offer, Offers, type Values } from "../confirm";
 import { amountIn, dayAfter, exact, today } from "../numbers";
 import { Card, Day, Field, Figures, labelOf, Loaded, Notice, Options, Status, Table } from "../ui";
@@ -239,7 +240,10 @@ function PaymentList({ payer }: { payer: Payer }) {
       own.covers.length > 0 && `for ${own.covers.join(", ")}`,
       own.file && `in file ${own.file}`,
       own.class && `${labelOf(own.class)} ${own.code}`,
+      own.class === "minimum" && "will be collected with the next bill",
+      own.code === "authentication_required" && "the customer must pay on their own page (3-D Secure)",
       own.dispute && `dispute: ${labelOf(own.dispute)}`,
+      own.disputed && exact(own.disputed) > 0n && `${amountIn(own.disputed, own.currency)} withheld`,
     ]
       .filter(Boolean)
       .join(" · ");
@@ -252,7 +256,20 @@ function PaymentList({ payer }: { payer: Payer }) {
         empty="No payments yet."
         columns={[
           { name: "Date", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
-          { name: "ID", as: "wide", cell: (own) => <code>{own.id}</code> },
+          {
+            name: "ID",
+            as: "wide",
+            cell: (own) => (
+              <>
+                <code>{own.id}</code>
+                {own.provider_id && (
+                  <div class="quiet">
+                    <code>{own.provider_id}</code>
+                  </div>
+                )}
+              </>
+            ),
+          },
           { name: "Description", as: "prose", cell: what },
           { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
           {
@@ -312,17 +329,21 @@ function Report({ payer, payment }: { payer: Payer; payment: Payment }) {
 }
 
 function Instruments({ payer }: { payer: Payer }) {
-  const review = ({ kind, name, iban }: Values) =>
-    kind === "transfer"
-      ? `Cash refunds to ${payer.payer} can be sent to ${iban}.`
-      : `Bills for ${payer.payer} can be collected from ${iban ?? `the card “${name}”`}, including bills that are already due.`;
+  const review = (values: Values) => {
+    const [{ kind, name, iban }, address] = [values, addressOf(values)];
+    if (kind === "transfer") return `Cash refunds to ${payer.payer} can be sent to ${iban}.`;
+    const source = iban ?? `the card “${name}”`;
+    return `Bills for ${payer.payer} can be collected from ${source}, including bills that are already due.${address && ` The account holder's address is ${address}.`}`;
+  };
+  const put = ({ kind, ...fields }: Values) => {
+    const done = "The payment method was added.";
+    return addressOf(fields)
+      ? change("Collection.PutMandate", payer, { ...fields, country: fields.country.toUpperCase() }, done)
+      : change("Payments.PutInstrument", payer, { ...fields, kind }, done);
+  };
   const add = (
     <Offer needs="Payments.PutInstrument" label="Add method…" title={`Payment method for ${payer.payer}`}>
-      <Confirmed
-        submit="Add payment method"
-        review={review}
-        action={(fields) => change("Payments.PutInstrument", payer, fields, "The payment method was added.")}
-      >
+      <Confirmed submit="Add payment method" review={review} action={put}>
         <InstrumentFields />
       </Confirmed>
     </Offer>
@@ -350,7 +371,9 @@ function Instruments({ payer }: { payer: Payer }) {
             cell: (own) => (
               <>
                 {own.name}{" "}
-                <span class="quiet">{[own.kind, own.iban, own.holder, own.mandate].filter(Boolean).join(" · ")}</span>
+                <span class="quiet">
+                  {[own.kind, own.iban, own.holder, own.address, own.mandate].filter(Boolean).join(" · ")}
+                </span>
               </>
             ),
           },
@@ -398,6 +421,7 @@ function InstrumentFields() {
           </Field>
         </div>
       )}
+      {kind === "debit" && <MandateAddress />}
     </>
   );
 }

@@ -1,6 +1,8 @@
 // What needs a person, and the files that go to the bank and come from it.
 import { useState } from "preact/hooks";
 import { call, may, save, type Schemas } from "../api";
+import { FailedMail } from "../collection/failed-mail";
+import { readXml } from "../collection/xml-file";
 import { Confirmed, Offer, Offers, type Values } from "../confirm";
 import { link, useLoad } from "../hooks";
 import { amountIn, count, number, today } from "../numbers";
@@ -23,7 +25,7 @@ async function readWork() {
 export function Work() {
   const state = useLoad(readWork, [], 15);
   return (
-    <Page title="Exception queue" lead="Payment and webhook exceptions that need manual action.">
+    <Page title="Exception queue" lead="Payment, webhook and email exceptions that need manual action.">
       <Offers onClose={state.reload}>
         <Card>
           <Loaded state={state}>
@@ -46,6 +48,7 @@ export function Work() {
             )}
           </Loaded>
         </Card>
+        {may("Collection.ListFailedMail") && <FailedMail />}
         {may("Payments.PutBankFile") && (
           <Card
             title="Bank"
@@ -109,6 +112,8 @@ function Remedy({ task }: { task: Task }) {
           <BankFile kind={task.subject} />
         </Offer>
       );
+    case "mail":
+      return <span class="quiet">See below</span>;
     case "endpoint":
       return <a href={link(["events"], { tab: "endpoints" })}>Endpoints</a>;
     default:
@@ -179,7 +184,7 @@ function Reconcile() {
       ? `Payments will then resume${despite ? ", even if some could not be recovered" : ""}. If you left out a SEPA file, its direct debits may be collected twice.`
       : "Payments and webhooks that are paused will stay paused.");
   const reconcile = async ({ resume, despite }: Values) => {
-    const bank_files = await Promise.all(files.map((own) => own.text()));
+    const bank_files = await Promise.all(files.map(readXml));
     const found = await call("Payments.Reconcile", { bank_files, resume: !!resume, despite: !!despite });
     return (
       <>
@@ -285,7 +290,7 @@ function BankFile({ kind }: { kind: string }) {
 function ImportStatement() {
   const [file, setFile] = useState<File | undefined>(undefined);
   const book = async () => {
-    const { known, entries } = await call("Payments.ImportStatement", { xml: await file!.text() });
+    const { known, entries } = await call("Payments.ImportStatement", { xml: await readXml(file!) });
     const unplaced = entries.filter((own) => own.state === "unplaced").length;
     return (
       <>

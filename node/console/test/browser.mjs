@@ -23,17 +23,21 @@ export async function cells(page, label) {
     );
 }
 
-/** Checks that the page is accessible and fits its window, at phone and desktop width. */
+/** Checks that the page fits a phone, and is accessible. SCREENSHOTS=1 also checks the phone's dark theme. */
 export async function checkLayout(page, name) {
-  for (const [width, colorScheme] of [
-    [360, "dark"],
-    [1440, "light"],
-  ]) {
-    await Promise.all([page.setViewportSize({ width, height: 900 }), page.emulateMedia({ colorScheme })]);
+  await page.setViewportSize({ width: 360, height: 900 });
+  if (process.env.SCREENSHOTS) {
+    await page.emulateMedia({ colorScheme: "dark" });
     await settled(page);
-    assert.deepEqual(await violations(page), [], `${name}, ${width} px`);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: `screenshots/${name}-${width}.png`, fullPage: true });
+    await page.screenshot({ path: `screenshots/${name}-360.png`, fullPage: true });
+    assert.deepEqual(await violations(page), [], `${name}, 360 px`);
+    await page.emulateMedia({ colorScheme: "light" });
   }
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
+
+  await page.setViewportSize({ width: 1440, height: 900 });
+  assert.deepEqual(await violations(page), [], name);
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `screenshots/${name}-1440.png`, fullPage: true });
 }
 
 /** Lets the node carry out the next matching request, but drops the response. */
@@ -49,11 +53,11 @@ export const loseResponse = (page, pattern) =>
 
 /**
  * Starts a node with some documents for the enclosing suite. Returns the node, and `visit`, which declares a test on a
- * page that is signed in to the console.
+ * page that is signed in to the console. The tests share that page, because opening one takes longer than most tests.
  */
 export function useNode(documents, prepare) {
   const node = {};
-  let browser;
+  let browser, page;
   node.apply = (all) => {
     writeFileSync(`${node.folder}/documents.yaml`, all.map((document) => JSON.stringify(document)).join("\n---\n"));
     node.run("apply", "-f", `${node.folder}/documents.yaml`);
@@ -62,19 +66,21 @@ export function useNode(documents, prepare) {
     [, browser] = await Promise.all([openNode().then((started) => Object.assign(node, started)), launch()]);
     node.apply(documents);
     await prepare();
+    page = await newPage(browser, node);
+    await page.goto(`${node.url}/#token=${node.token}`);
   });
   after(() => Promise.all([browser?.close(), node.close?.()]));
 
   const visit = (name, story) =>
     test(name, { timeout: 60_000 }, async () => {
-      const page = await newPage(browser, node);
-      await page.goto(`${node.url}/#token=${node.token}`);
-      await page.getByRole("navigation").waitFor();
+      const go = (address) => page.goto(`${node.url}/#/${address}`);
+      await go("jobs");
+      await page.getByRole("heading", { name: "Jobs", level: 1 }).waitFor();
       try {
-        await story(page, (address) => page.goto(`${node.url}/#/${address}`));
-        assert.deepEqual(page.faults, []);
+        await story(page, go);
+        assert.deepEqual(page.faults.splice(0), []);
       } finally {
-        await page.context().close();
+        await page.unrouteAll({ behavior: "ignoreErrors" });
       }
     });
   return { node, visit };

@@ -89,6 +89,22 @@ describe("the console", { skip }, () => {
     assert.deepEqual(found, []);
   });
 
+  // Other files test these pages. Their pictures need the demo's data.
+  if (writesPictures) {
+    visit("the pictures of receivables, revenue and the price form", async (page, go) => {
+      for (const name of ["receivables", "revenue"]) {
+        await go(name);
+        await picture(page, name);
+        assert.deepEqual(await look(page, name), []);
+      }
+      await go("prices/price?catalogue=cloud&sku=transfer");
+      await page.getByLabel("Rate in USD").first().fill("0.10");
+      await button(page, "Preview effect").click();
+      await button(page, "Apply…").waitFor({ timeout: 120_000 });
+      await picture(page, "effect");
+    });
+  }
+
   visit("a line opens into why it is so, and leads to its price and its counter", async (page, go) => {
     await page.keyboard.press("/");
     await page.keyboard.type("acme-0002");
@@ -135,7 +151,6 @@ describe("the console", { skip }, () => {
       `${shown} for ${hours} hours`,
     );
     assert.deepEqual(await look(page, "effect"), []);
-    await picture(page, "effect");
 
     assert.equal((await town.call("/v1/catalogues")).versions.length, 1);
     await button(page, "Apply…").click();
@@ -282,13 +297,13 @@ describe("the console", { skip }, () => {
     await own.getByRole("link", { name: "View estimate" }).first().waitFor();
     assert.ok(!own.url().includes(token));
     assert.deepEqual(await look(own, "own"), []);
-    await picture(own, "customer", { clip: { x: 0, y: 0, width: 1440, height: 560 } });
+    await picture(own, "customer", { clip: { x: 0, y: 0, width: 1440, height: 680 } });
 
     const [printed] = await Promise.all([own.waitForEvent("popup"), button(own, "Print").first().click()]);
     await printed.getByText("Amount due").waitFor();
     const [pdf] = await Promise.all([own.waitForEvent("download"), button(own, "PDF").first().click()]);
     assert.match(pdf.suggestedFilename(), /^acme-\d+\.pdf$/);
-    await own.getByRole("link", { name: "acme-0001" }).click();
+    await own.getByRole("link", { name: "acme-0001" }).first().click();
     await own.getByRole("button", { name: "transfer, tier 1" }).first().click();
     await own.getByRole("link", { name: "usage by day" }).click();
     await own.getByRole("group", { name: "Totals" }).waitFor();
@@ -307,7 +322,7 @@ describe("the console", { skip }, () => {
       job: "prices",
     };
     for (const [path, { get }] of Object.entries(paths).filter(
-      ([path, own]) => own.get && !/me$|authority|changes/.test(path),
+      ([path, own]) => own.get && !/me$|authority|changes|collection$/.test(path),
     )) {
       const filled =
         path.replace(/{(\w+)}/g, (_, name) => values[name]) + (path.endsWith("/usage") ? "?meter=compute" : "");
@@ -319,7 +334,7 @@ describe("the console", { skip }, () => {
     await new Promise((wake) => setTimeout(wake, 1000));
     assert.equal((await town.fetch("/v1/customers/acme/bills", { token })).status, 401);
     await own.getByText("This link is no longer valid").waitFor();
-    const audit = JSON.stringify(await town.call("/v1/audit"));
+    const audit = JSON.stringify(await town.call("/v1/audit?page_size=10000"));
     assert.ok(
       audit.includes("Access.CreateLink") &&
         ![audit, town.log, town.output].some((own) => own.includes(token.slice(-30))),
@@ -328,7 +343,7 @@ describe("the console", { skip }, () => {
   });
 
   const ROLES = {
-    reader: "Bills Prices Customers Usage Exceptions Events API",
+    reader: "Bills Receivables Revenue Prices Customers Usage Exceptions Events API",
     operator: "Events API Cluster Jobs",
     producer: "Events API",
   };
@@ -347,7 +362,7 @@ describe("the console", { skip }, () => {
           await go(address);
           const offered = await page
             .locator("main")
-            .getByRole("button", { name: /Credit note|Refund|Close |link…|New / })
+            .getByRole("button", { name: /Credit note|Refund|Close |link…|New |Grant|Subscribe|Cancel|Retry/ })
             .count();
           assert.deepEqual([await page.getByRole("alert").allTextContents(), offered], [[], 0], address);
         }

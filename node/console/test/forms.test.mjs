@@ -310,7 +310,10 @@ describe("the console's forms", { skip }, () => {
     await field(page, "Amount").fill("30");
     await button(page, "Review").click();
     // The bill is 100 + 3 paid seats × 10 = 130.
-    assert.deepEqual(await cells(page, "Effect"), [["Bill total less credit notes", "EUR 130.00", "EUR 100.00"]]);
+    assert.deepEqual(await cells(page, "Effect"), [
+      ["Bill total less credit notes", "EUR 130.00", "EUR 100.00"],
+      ["Unpaid", "EUR 130.00", "EUR 100.00"],
+    ]);
     await checkLayout(page, "credit-note");
     await confirmWithRetry(page, "**/refunds", "Issue credit note", "was issued for EUR 30.00");
     const { bills } = await node.call("/v1/customers/cedar/bills");

@@ -123,6 +123,7 @@ test("a move of house changes no bill that is issued", async () => {
     bill_to: [{ name: "Acme <b>SAS</b>", payment_days: 0 }],
   };
   moved.clauses.find((own) => own.id === "programme").starts = contract.effective;
+  await town.call("/v1/customers/acme/profile", { method: "PATCH", body: { name: "Acme <b>SAS</b>" } });
   await town.call("/v1/customers/acme/contract", { method: "PUT", body: moved });
   await town.call(`/v1/customers/acme/cycles/${monthsAgo(1)}/close`, { body: {} });
   assert.equal(await printed("acme-0003"), before);

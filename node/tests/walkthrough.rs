@@ -78,6 +78,11 @@ fn debits_go_to_the_bank_and_statements_come_back() {
 }
 
 #[test]
+fn receivables_and_revenue_are_reported() {
+    check_page("docs/payments/receivables.md", Comparison::Lines);
+}
+
+#[test]
 fn a_limit_is_told() {
     check_page("docs/payments/events.md", Comparison::Lines);
 }

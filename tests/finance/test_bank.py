@@ -3,9 +3,7 @@
 import re
 from pathlib import Path
 
-import sepaxml
-import xmlschema
-from shop import ShopTest
+from shop import ShopTest, optional_module
 from statements import ACCOUNT, statement, transfer
 
 MANDATE = "--customer acme --holder Acme --mandate M-1 --signed 2026-09-01"
@@ -25,6 +23,7 @@ class BankTest(ShopTest):
     def debits(self, name, creditor=""):
         self.shop.run(f"bank file {name} --out {name}.xml {creditor}")
         path = self.shop.folder / f"{name}.xml"
+        sepaxml, xmlschema = optional_module("sepaxml"), optional_module("xmlschema")
         xmlschema.validate(str(path), str(Path(sepaxml.__path__[0]) / "schemas/pain.008.001.08.xsd"))
         return path.read_text()
 

@@ -7,10 +7,8 @@ import re
 import shlex
 import warnings
 
-from aiosmtpd.controller import Controller
-from aiosmtpd.smtp import AuthResult
 from harness import free_address, wait_until
-from shop import ShopTest
+from shop import ShopTest, optional_module
 
 logging.getLogger("mail.log").setLevel(logging.ERROR)
 
@@ -54,11 +52,12 @@ class MailTest(ShopTest):
         super().setUp()
         warnings.filterwarnings("ignore", "Requiring AUTH")
         self.inbox, self.password, address = Inbox(), b"correct horse", free_address()
-        server = Controller(
+        smtp = optional_module("aiosmtpd.smtp")
+        server = optional_module("aiosmtpd.controller").Controller(
             self.inbox,
             "127.0.0.1",
             int(address.split(":")[1]),
-            authenticator=lambda *call: AuthResult(success=call[-1] == (b"shop", self.password), handled=False),
+            authenticator=lambda *call: smtp.AuthResult(success=call[-1] == (b"shop", self.password), handled=False),
             auth_required=True,
             auth_require_tls=False,
         )
@@ -104,6 +103,14 @@ class MailTest(ShopTest):
         self.assertEqual(files_of(reminder), [("late-0001.pdf", b"%PDF-")])
         # Three invoices, three receipts, a credit note and a reminder.
         self.assertEqual(len(self.inbox.mails), 8, self.inbox.subjects())
+
+    def test_an_import_causes_one_reminder_for_the_whole_balance(self):
+        self.shop.open()
+        self.shop.sign_up("late")
+        rows = "".join(f"late,V-{number},100,2026-09-20\n" for number in range(20))
+        table = self.shop.write("old.csv", f"customer,name,amount,due\n{rows}late,credit,-450,\n")
+        self.shop.run(f"payers import -f {table}")
+        self.assertEqual(self.inbox.take("late", "reminder")["Subject"], "Payment reminder: 1550.00 EUR overdue")
 
     def test_names_stay_text_and_templates_can_be_replaced(self):
         (self.shop.folder / "templates").mkdir()

@@ -40,6 +40,9 @@ class ReportsTest(ShopTest):
         )
         self.assertEqual(self.shop.accounts()["Assets:Receivable"], 427)
 
+        table = self.shop.run("receivables ageing --csv").splitlines()
+        self.assertEqual(table[2], "EUR,globex,'=1+1,330.00,330.00,0.00,0.00,80.00,0.00,250.00")
+
         listed, token = [], ""
         while token or not listed:
             page = self.shop.request(f"GET /v1/receivables/invoices?page_size=1&page_token={token}")
@@ -60,6 +63,7 @@ class ReportsTest(ShopTest):
         self.shop.open(CATALOGUE + PLAN)
         self.shop.sign_up("acme")
         self.shop.run("customers create member --plan yearly --since 2026-09-01 --close manual")
+        self.shop.run("customers coupon member --id launch --percent 25 --effective 2026-09")
         self.shop.bill("2026-09", {"acme": 1200, "member": 300})
         self.shop.run("bills refund --customer acme --bill acme-0001 --amount 20 --reason outage")
         self.shop.set_clock("2026-11-02T09:00:00")
@@ -71,11 +75,13 @@ class ReportsTest(ShopTest):
             return euros["months"]
 
         before = report()
-        self.assertEqual([own["recurring"] for own in before], ["100.00"] * 3)
+        self.assertEqual([own["recurring"] for own in before], ["75.00"] * 3)
         by_service = {}
         for row in (row for month in before for row in month["services"]):
             by_service[row["service"]] = by_service.get(row["service"], 0) + Decimal(row["revenue"])
-        self.assertEqual((by_service.pop("api"), by_service.pop("help"), sum(by_service.values())), (137, 80, 1200))
+        self.assertEqual(
+            (by_service.pop("api"), by_service.pop("help"), sum(by_service.values())), (Decimal("129.50"), 80, 900)
+        )
 
         [issued] = self.shop.metric("reckoner_bills_issued_total")
         self.shop.set_clock("2026-11-02T10:00:00")

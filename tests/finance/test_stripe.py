@@ -12,7 +12,7 @@ from urllib.request import Request, urlopen
 from fake_stripe import FakeStripe
 from harness import free_address, wait_until
 from many_cards import charge_all
-from shop import ShopTest
+from shop import ShopTest, optional_module
 
 
 class FakeStripeTest(ShopTest):
@@ -74,6 +74,16 @@ class FakeStripeTest(ShopTest):
         rejected = self.shop.attempt("instruments add other --customer acme --card tok_visa")
         self.assertIn("pm_123", rejected.stderr)
 
+    def test_an_import_charges_the_whole_balance_once(self):
+        self.shop.open()
+        self.shop.sign_up("acme")
+        bills = "".join(f"acme,V-{number},100,2026-09-01,,\n" for number in range(20))
+        rows = f"acme,visa,,,card,{self.stripe.card()[1]}\n{bills}acme,credit,-450,,,\n"
+        table = self.shop.write("old.csv", "customer,name,amount,due,kind,token\n" + rows)
+        self.shop.run(f"payers import -f {table}")
+        self.shop.await_payment("acme", state="received")
+        self.assertEqual((self.charged(), self.shop.payer("acme")["holds"]), ([("acme", 155000)], []))
+
     def test_refunds_and_disputes_reach_the_books(self):
         self.start(acme=1200, globex=800, initech=500)
         intents = {}
@@ -93,6 +103,7 @@ class FakeStripeTest(ShopTest):
         self.shop.await_balance("globex", "30")
         self.shop.await_balance("initech", "10")
         self.assertIn(("provider_refund", "initech"), self.shop.tasks())
+        self.assertIn("is disputed for 30.00 EUR", self.shop.run("work list", (0, 2)))
         # 250.00 charged, fees of 3.78, 2.62 and 1.75, refunds of 20.00 and 10.00, and 30.00 disputed for 15.00.
         self.assertEqual(self.shop.accounts()["Assets:Clearing:Provider"], Decimal("166.85"))
 
@@ -184,12 +195,13 @@ class LocalStripeTest(ShopTest):
         return method
 
     def test_charges_declines_and_refunds(self):
+        optional_module("localstripe")
         address = free_address()
         self.url = f"http://{address}"
         command = [sys.executable, "-u", "local_stripe.py", address.split(":")[1]]
         server = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE))
         self.addCleanup(server.kill)
-        self.assertIn(b"Running", server.stdout.readline(), "this test needs: pip install localstripe")
+        self.assertIn(b"Running", server.stdout.readline())
         self.shop.configure(stripe_key_file=self.shop.write("key", "sk_test_1"), stripe_url=self.url)
         self.shop.open()
         numbers = {"acme": "4242424242424242", "broke": "4000000000000341", "secure": "4000002760003184"}

@@ -168,7 +168,7 @@ pub enum Command {
     #[command(subcommand, alias = "cycle")]
     Cycles(close::CyclesCommand),
     /// Estimate, issue, show and explain bills
-    #[command(subcommand, alias = "bill")]
+    #[command(subcommand, aliases = ["bill", "invoices", "invoice"])]
     Bills(bills::BillsCommand),
     /// List and look up invoice numbers, and resume numbering after a restore
     #[command(subcommand)]

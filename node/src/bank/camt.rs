@@ -113,7 +113,8 @@ pub struct StatementFile {
 /// # Errors
 /// Why the whole file is refused, and what to do next.
 pub fn read(xml: &str) -> Result<StatementFile, String> {
-    let document = Document::read(xml).map_err(|why| format!("{why}; download the statement from the bank again"))?;
+    let document = Document::read(xml)
+        .map_err(|why| format!("{why}; download the statement from the bank again, in the format camt.053"))?;
     let statements = document.root.all("BkToCstmrStmt/Stmt");
     if statements.is_empty() {
         let what = if document.root.first("BkToCstmrStmt").is_some() { "empty".into() } else { document.description() };

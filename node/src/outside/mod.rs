@@ -1,5 +1,5 @@
-//! Clients of outside systems: webhooks, email, payment providers, and a stand-in provider. Nothing here decides what is due,
-//! and nothing here asks the system for the time.
+//! Clients of outside systems: webhooks, email, payment providers, and a stand-in provider. Nothing here decides what
+//! is due, and nothing here asks the system for the time.
 
 pub mod https;
 pub mod mail;

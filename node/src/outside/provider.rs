@@ -1,5 +1,5 @@
-//! What a payment provider is asked and what it answers, and the same over HTTP and JSON. Only a request that a rate
-//! limit has turned away is repeated here: otherwise only the state knows whether an order may be sent again.
+//! The payment provider protocol, and its client for adapters. Only a rate-limited request is repeated here, because
+//! only the ledger knows whether any other order may be sent again.
 
 use std::net::IpAddr;
 use std::time::Duration;

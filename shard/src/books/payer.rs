@@ -162,8 +162,8 @@ impl PackedPayer<'_> {
 
     /// Decodes only as far as the ledger, which is several times faster than [`PackedPayer::unpack`].
     pub fn ledger(self) -> Ledger {
-        type Beginning<'a> = (QueueTimes, Vec<PageId>, Option<Day>, Option<&'a str>, Ledger);
-        postcard::from_bytes::<Beginning<'_>>(self.0).expect("a payer begins with these fields").4
+        type LeadingFields<'a> = (QueueTimes, Vec<PageId>, Option<Day>, Option<&'a str>, Ledger);
+        postcard::from_bytes::<LeadingFields<'_>>(self.0).expect("a payer begins with these fields").4
     }
 
     /// Whether it has a payment in memory. The id's bytes are looked for first, since a customer may have many payers.

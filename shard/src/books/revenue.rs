@@ -114,8 +114,18 @@ impl RevenueSums {
             self.add(key, &item.series.service, [converted(amount), 0]);
         }
 
+        // A fee's discounts and the tax in its price are spread like the fee.
+        let mut periods: BTreeMap<Option<u32>, Period> = BTreeMap::new();
+        for (item, part) in body.lines.iter().filter_map(|line| Some((line.item, fee_period(line)?))) {
+            let all = periods.entry(item).or_insert(part);
+            *all = Period { from: all.from.min(part.from), until: all.until.max(part.until) };
+        }
         for line in &body.lines {
-            if let Some(period) = recurring_period(body, line) {
+            let period = match line.kind() {
+                LineKind::Discount | LineKind::Surcharge | LineKind::InPrices => periods.get(&line.item).copied(),
+                _ => fee_period(line),
+            };
+            if let Some(period) = period {
                 self.spread(body.currency, service_of(line), converted(line.amount.0), period);
             }
         }
@@ -158,18 +168,10 @@ fn is_revenue(body: &BillBody, line: &Line) -> bool {
         && !matches!(&line.source, Source::Clause { clause, .. } if sells_prepayment(clause.as_str()))
 }
 
-/// The time that a recurring fee pays for. Its discounts and the tax in its price follow the fee.
-fn recurring_period(body: &BillBody, line: &Line) -> Option<Period> {
-    let of_fee = |line: &Line| match &line.source {
+/// The time that a line of a recurring fee pays for.
+fn fee_period(line: &Line) -> Option<Period> {
+    match &line.source {
         Source::Fee { part, .. } => Some(*part).filter(|part| part.from < part.until),
-        _ => None,
-    };
-    match line.kind() {
-        LineKind::Fee => of_fee(line),
-        LineKind::Discount | LineKind::Surcharge | LineKind::InPrices if body.item(line)?.meter.is_none() => {
-            let parts = body.lines.iter().filter(|own| own.item == line.item).filter_map(of_fee);
-            parts.reduce(|all, part| Period { from: all.from.min(part.from), until: all.until.max(part.until) })
-        }
         _ => None,
     }
 }

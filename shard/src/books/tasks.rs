@@ -83,7 +83,12 @@ impl Task<'_> {
                             not_returned'";
                 of_payment("unclear_payment", own, what)
             }
-            Task::Dispute(own) => of_payment("dispute", own, "is disputed; send your evidence to the payment provider"),
+            Task::Dispute(own) => {
+                let part = own.disputed_part().map(|part| format!(" for {}", part.in_currency(own.currency)));
+                let what =
+                    format!("is disputed{}; send your evidence to the payment provider", part.unwrap_or_default());
+                of_payment("dispute", own, &what)
+            }
             Task::LostItem(own, item) => {
                 let what = format!(
                     "was for ledger item {}, which was lost in a restore from backup; issue or import that item again",

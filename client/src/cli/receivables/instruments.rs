@@ -2,12 +2,12 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 
+use super::add_instrument::put;
 use super::payer_books::{PayerArguments, show_change};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
-use crate::client::Client;
 use crate::error::Error;
-use crate::proto::{PayerReply, PutInstrumentRequest, PutMandateRequest};
+use crate::proto::PutInstrumentRequest;
 
 /// The verbs of `instruments`.
 #[derive(Subcommand, Clone, Debug)]
@@ -83,36 +83,6 @@ pub async fn run(command: InstrumentsCommand, globals: &Globals, out: &Out) -> R
     };
     show_change(reply, out);
     Ok(Exit::Ok)
-}
-
-/// Adds a payment method. `address` is the street, postcode, town and country, which only a mandate can have.
-pub(super) async fn put(
-    client: &Client,
-    request: PutInstrumentRequest,
-    address: [String; 4],
-) -> Result<PayerReply, Error> {
-    if address.iter().all(String::is_empty) || request.kind != "debit" {
-        return client.put_instrument(request).await;
-    }
-    let (
-        PutInstrumentRequest { customer, payer, name, iban, holder, mandate, signed, .. },
-        [street, postcode, town, country],
-    ) = (request, address);
-    client
-        .put_mandate(PutMandateRequest {
-            customer,
-            payer,
-            name,
-            iban,
-            holder,
-            mandate,
-            signed,
-            street,
-            postcode,
-            town,
-            country,
-        })
-        .await
 }
 
 fn request(arguments: InstrumentArguments) -> PutInstrumentRequest {

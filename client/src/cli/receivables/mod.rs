@@ -1,5 +1,6 @@
 //! Commands for payers, payments, bank files, events and the journal.
 
+mod add_instrument;
 pub mod bank;
 pub mod endpoints;
 pub mod events;

@@ -6,16 +6,18 @@ use std::path::Path;
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_shard::books::day::Day;
 use serde::Serialize;
 
-use super::instruments;
+use super::add_instrument;
 use crate::cli::Exit;
 use crate::cli::customers::accounts_import::RefusedRow;
 use crate::cli::output::{Out, count};
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::customer_rows::{Cells, ImportOptions, table_lines};
-use crate::proto::{PutInstrumentRequest, PutOpeningRequest};
+use crate::proto::{PayerPartRequest, PutHoldRequest, PutInstrumentRequest, PutOpeningRequest};
 
 /// The columns that a file may have.
 const COLUMNS: [&str; 16] = [
@@ -23,8 +25,11 @@ const COLUMNS: [&str; 16] = [
     "street", "postcode", "town", "country",
 ];
 
-/// Customers whose rows are sent at once. Those of one go in the file's order, in which its instruments are tried.
+/// Customers whose rows are sent at once.
 const CUSTOMERS_AT_ONCE: usize = 64;
+
+/// The name of the hold that pauses a payer's collection while its opening balances are imported.
+const HOLD: &str = "payers-import";
 
 /// One row of the file: an opening, an instrument, or both.
 struct Row {
@@ -84,13 +89,23 @@ pub async fn run(file: &Path, options: &ImportOptions, client: &Client, out: &Ou
 
     let (bar, report) =
         (out.progress(customers.values().map(Vec::len).sum::<usize>() as u64, "rows"), Mutex::new(report));
-    let sends = futures::stream::iter(customers).map(|(customer, rows)| {
+    let sends = futures::stream::iter(customers).map(|(customer, mut rows)| {
         let (bar, report) = (&bar, &report);
         async move {
+            // Unapplied cash comes first. Payment methods keep their order, in which they are tried.
+            rows.sort_by_key(|(_, row)| (!row.amount.starts_with('-'), row.amount.is_empty()));
+            let payers = payers_with_several_balances(&rows);
+            for payer in &payers {
+                hold(client, &customer, payer).await?;
+            }
             for (line, row) in rows {
                 let outcome = send(client, row).await;
                 report.lock().add(line, customer.clone(), outcome)?;
                 bar.inc(1);
+            }
+            for payer in payers {
+                let request = PayerPartRequest { customer: customer.clone(), payer, name: HOLD.to_owned() };
+                unless_rejected(client.remove_hold(request).await)?;
             }
             Ok::<(), Error>(())
         }
@@ -106,6 +121,31 @@ pub async fn run(file: &Path, options: &ImportOptions, client: &Client, out: &Ou
         out.next("fix the reported problems and run the command again; nothing is recorded twice");
     }
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
+}
+
+fn payers_with_several_balances(rows: &[(u64, Row)]) -> Vec<String> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    rows.iter()
+        .filter(|(_, row)| !row.amount.is_empty())
+        .for_each(|(_, row)| *counts.entry(&row.payer).or_default() += 1);
+    counts.into_iter().filter(|(_, count)| *count > 1).map(|(payer, _)| payer.to_owned()).collect()
+}
+
+/// Without the hold, a charge or a reminder could go out for part of the balance. It lasts two days, which is in the
+/// future in every time zone, so it ends by itself after an interrupted import.
+async fn hold(client: &Client, customer: &str, payer: &str) -> Result<(), Error> {
+    let until = Day::of(Timestamp(jiff::Timestamp::now().as_second() * SECOND)).plus(2).to_string();
+    let [customer, payer, name, reason] =
+        [customer, payer, HOLD, "opening balances are being imported"].map(str::to_owned);
+    unless_rejected(client.put_hold(PutHoldRequest { customer, payer, name, reason, until }).await)
+}
+
+/// The rows report an unknown payer, and an interrupted import may have left its hold.
+fn unless_rejected<T>(result: Result<T, Error>) -> Result<(), Error> {
+    match result {
+        Err(error @ Error::Unavailable { .. }) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Removes the opening balances that share a payer and a name, and returns their lines. Otherwise a second invoice of
@@ -149,7 +189,7 @@ async fn send(client: &Client, row: Row) -> Result<bool, Error> {
     if is_instrument {
         let (customer, payer, name) = (customer.clone(), payer.clone(), name.clone());
         let request = PutInstrumentRequest { customer, payer, name, kind, token, iban, holder, mandate, signed };
-        changed |= instruments::put(client, request, address).await?.verdict != "same";
+        changed |= add_instrument::put(client, request, address).await?.verdict != "same";
     }
     if is_opening {
         let request = PutOpeningRequest { customer, payer, name, amount, currency, due };

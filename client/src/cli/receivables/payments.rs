@@ -109,10 +109,10 @@ pub enum PaymentsCommand {
         /// SEPA files to recover payments from. Pass every file that 'bank file' created after the backup was taken
         #[arg(long, value_name = "FILE", num_args = 1..)]
         bank_file: Vec<PathBuf>,
-        /// Resume payments and webhooks after the reconciliation
+        /// Resume payments, webhooks and emails after the reconciliation
         #[arg(long)]
         resume: bool,
-        /// With --resume, resume payments and webhooks even if some payments could not be recovered
+        /// With --resume, resume even if some payments could not be recovered
         #[arg(long, requires = "resume")]
         despite: bool,
     },

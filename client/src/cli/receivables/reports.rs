@@ -29,6 +29,9 @@ pub enum ReceivablesCommand {
         /// Number of debtors to list for each currency, up to 1,000
         #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         top: u32,
+        /// Print CSV, with a row for the total and for each listed debtor
+        #[arg(long)]
+        csv: bool,
     },
     /// Show the billed revenue of each month by service, and the monthly recurring revenue
     Revenue {
@@ -72,7 +75,10 @@ pub async fn run(command: ReceivablesCommand, globals: &Globals, out: &Out) -> R
     let client = globals.connect().await?;
     match command {
         ReceivablesCommand::List(filter) => list(&client, filter, out).await?,
-        ReceivablesCommand::Ageing { top } => show_ageing(&client.ageing(AgeingRequest { top }).await?, out),
+        ReceivablesCommand::Ageing { top, csv } => {
+            let report = client.ageing(AgeingRequest { top }).await?;
+            if csv { print_csv(ageing_rows(report))? } else { show_ageing(&report, out) }
+        }
         ReceivablesCommand::Revenue { from, until, csv } => {
             let [from, until] = [from, until].map(|month| month.map(|own| own.to_string()).unwrap_or_default());
             let report = client.revenue(RevenueRequest { from, until }).await?;
@@ -201,6 +207,21 @@ fn show_ageing(report: &AgeingReport, out: &Out) {
             .map(|own| [vec![own.payer, own.open], own.bands, vec![own.dunning_level, own.name]].concat());
         out.table(&header, &[1, 2, 3, 4, 5, 6], std::iter::once(all.collect()).chain(debtors).collect());
     }
+}
+
+fn ageing_rows(report: AgeingReport) -> impl Iterator<Item = Vec<String>> {
+    let header = "currency,payer,name,open,overdue,current,days_1_30,days_31_60,days_61_90,days_over_90";
+    let mut rows = vec![header.split(',').map(str::to_owned).collect::<Vec<_>>()];
+    for own in report.currencies {
+        let all = [own.currency.clone(), "(all)".to_owned(), String::new(), own.open, own.overdue];
+        rows.push(all.into_iter().chain(own.bands.into_iter().map(|band| band.amount)).collect());
+        rows.extend(own.debtors.into_iter().map(|debtor| {
+            let start =
+                [own.currency.clone(), defused(&debtor.payer), defused(&debtor.name), debtor.open, debtor.overdue];
+            start.into_iter().chain(debtor.bands).collect()
+        }));
+    }
+    rows.into_iter()
 }
 
 fn show_revenue(report: &RevenueReport, out: &Out) {

@@ -231,8 +231,7 @@ fn of_unpriced((customer, cycle, series): (&AccountId, CycleId, u32)) -> Task {
 }
 
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
-    let held =
-        "payments and webhooks are paused because the cluster was restored from a backup; run 'payments reconcile'";
+    let held = "payments, webhooks and emails are paused because the cluster was restored from a backup; run 'payments reconcile'";
     let problems = commerce.problems().map(|own| {
         format!(
             "{own}; fix the cause and run 'payments reconcile', or add --resume --despite to resume payments anyway"

@@ -145,7 +145,7 @@ impl ProviderCalls {
     }
 
     fn answered(&self, call: &str, order: &Order, answer: Result<Answer, String>) -> Progress {
-        // These calls end a payment's way or leave it pending. Whatever follows that comes by the book.
+        // These calls return a final or a pending outcome. Later outcomes come from the transaction log.
         let answer = answer.and_then(|own| match own.outcome {
             Outcome::Accepted | Outcome::Received | Outcome::Refused => Ok(own),
             other => Err(format!("the provider returned the unexpected outcome {other:?}")),

@@ -12,7 +12,6 @@ use futures::future::{BoxFuture, ready};
 use super::amounts::to_stripe;
 use super::api::{Api, Failure, Form};
 use super::objects::{FEE, decline_of, id_of, outcome_of, refund_outcome_of, text, with_order};
-use super::transaction_log::HISTORY_SECONDS;
 use crate::outside::provider::{
     AUTHENTICATION_REQUIRED, Answer, BookPage, Direction, HostedPages, Order, Preparation, Provider, RefusalClass,
     check_id,
@@ -20,6 +19,9 @@ use crate::outside::provider::{
 
 /// The address of Stripe's API.
 pub const API_URL: &str = "https://api.stripe.com";
+
+/// The ledger forgets older payments.
+pub const HISTORY_SECONDS: i64 = 445 * 86_400;
 
 /// One Stripe account.
 pub struct Stripe {

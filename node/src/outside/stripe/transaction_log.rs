@@ -12,13 +12,10 @@ use serde_json::Value;
 
 use super::api::{Form, ListPart};
 use super::objects::{FEE, dispute_entries, entry, id_of, number, order_of, outcome_of, refund_entry, text};
-use super::payments::Stripe;
+use super::payments::{HISTORY_SECONDS, Stripe};
 use crate::outside::provider::{BookEntry, BookPage, Outcome};
 
 const DAY_SECONDS: i64 = 86_400;
-
-/// The ledger forgets older payments.
-pub const HISTORY_SECONDS: i64 = 445 * DAY_SECONDS;
 
 /// A reader that is further behind may miss events.
 const EVENT_SECONDS: i64 = 29 * DAY_SECONDS;

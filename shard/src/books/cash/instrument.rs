@@ -2,13 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::payment::{Direction, Payment, PaymentState};
 use crate::base::e_invoice::is_country;
 use crate::base::id::{Currency, check_name};
-use crate::base::time::Timestamp;
 use crate::books::bank::sepa::{has_letters, transliterate};
 use crate::books::day::Day;
-use crate::books::payer::Payer;
 
 /// Instruments of one payer.
 pub const INSTRUMENTS_MAX: usize = 20;
@@ -196,44 +193,6 @@ impl PostalAddress {
             false => {
                 Err(format!("'{:.40}' is not a country code; use an ISO 3166 code, such as CH or GB", self.country))
             }
-        }
-    }
-}
-
-impl Payment {
-    pub fn account(&self) -> Option<&BankAccount> {
-        if let Some((_, Means::Account(account))) = &self.instrument { Some(account) } else { None }
-    }
-
-    /// Of a direct debit.
-    fn mandate_id(&self) -> Option<&str> {
-        Some(&*self.account()?.mandate.as_ref().filter(|_| self.direction == Direction::In)?.0)
-    }
-}
-
-impl Payer {
-    /// The last debit before a payment under the same mandate id, unless it was rejected before `filed_at`.
-    pub fn previous_debit(&self, payment: &Payment, filed_at: Timestamp) -> Option<&Payment> {
-        let id = payment.mandate_id()?;
-        let has_reached_bank = |own: &&Payment| {
-            own.file.is_some()
-                && own.file != payment.file
-                && (own.state != PaymentState::Refused || own.changed_at >= filed_at)
-        };
-        let earlier = self.payments.iter().take_while(|own| own.id != payment.id);
-        earlier.filter(|own| own.mandate_id() == Some(id)).filter(has_reached_bank).last()
-    }
-
-    /// Gives a known mandate a new address, if nothing else differs. Its debits that are not in a file yet follow.
-    pub(in crate::books) fn change_address(&mut self, name: &str, new: &Means) {
-        let Some(known) = self.instruments.iter_mut().find(|own| *own.name == *name && new.has_address()) else {
-            return;
-        };
-        let (Means::Account(old), Means::Account(account)) = (&known.means, new) else { return };
-        if (&old.iban, &old.holder, &old.mandate) == (&account.iban, &account.holder, &account.mandate) {
-            let planned = self.payments.iter_mut().filter(|own| own.waits_for_file() && own.uses(name, &known.means));
-            planned.for_each(|own| own.instrument = Some((name.into(), new.clone())));
-            known.means = new.clone();
         }
     }
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod collection;
 pub mod instrument;
+mod mandates;
 mod notices;
 mod payback;
 pub mod payment;

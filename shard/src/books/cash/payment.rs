@@ -397,7 +397,7 @@ impl Payment {
     }
 
     /// The disputed amount, if it is less than the whole payment.
-    pub(super) fn disputed_part(&self) -> Option<Money> {
+    pub(in crate::books) fn disputed_part(&self) -> Option<Money> {
         self.disputed.filter(|part| *part < self.amount)
     }
 

@@ -40,7 +40,7 @@ fn a_partial_dispute_ends_the_same_in_any_order_and_when_repeated() {
         ([(Asked, 1, None), taken, (Won, 3, None)], "", "80"),
         ([(Asked, 1, None), taken, (Lost, 3, None)], "0001 20 contested", "60"),
         ([taken, (Taken, 3, Some("50")), (Lost, 4, Some("30"))], "0001 30 contested", "50"),
-        ([taken, (Taken, 3, Some("81.50")), (Lost, 4, None)], "0001 80 contested", "0"),
+        ([taken, (Taken, 3, Some("81.50")), (Lost, 4, Some("81.50"))], "0001 80 contested", "0"),
         ([(Taken, 1, Some("80")), (Lost, 2, Some("20")), (Lost, 2, Some("20"))], "0001 20 contested", "60"),
     ] {
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
@@ -57,7 +57,7 @@ fn a_return_after_a_partial_dispute_takes_the_payment_once() {
     dispute(&mut own, (Lost, 1, Some("20")));
     assert_eq!(own.tasks(), ["contested"]);
     own.tell(0, NoticeKind::Returned(RefusalClass::Soft), "0");
-    assert_eq!((&*own.open(), &*own.account(CLEARING)), ("0001 80", "0"));
+    assert_eq!((&*own.open(), &*own.account(CLEARING)), ("0001 80 contested", "0"));
 }
 
 #[test]
@@ -127,8 +127,9 @@ fn a_prepared_payment_keeps_the_providers_id_in_the_archive() {
     own.act(&PayerAction::BeginPrepared { id: own.payer.payments[0].id, provider_id: "pi_1".into() }).unwrap();
     own.tell(0, NoticeKind::Received, "0");
     own.go("2026-04-01");
+    own.act(&card("other")).unwrap();
     assert!(own.in_memory.payments.is_empty());
-    own.refund("5", 1);
+    dispute(&mut own, (Asked, 1, None));
     let payment = &own.in_memory.payments[0];
     assert_eq!((payment.provider_id.as_deref(), payment.state), (Some("pi_1"), PaymentState::Received));
 }

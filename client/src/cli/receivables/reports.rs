@@ -149,6 +149,7 @@ async fn list(client: &Client, filter: InvoiceFilter, out: &Out) -> Result<(), E
     }
     if out.is_json() {
         out.json(&serde_json::json!({ "invoices": invoices, "total": total }));
+        return Ok(());
     }
     if invoices.is_empty() {
         out.line("no open invoices");

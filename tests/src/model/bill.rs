@@ -165,7 +165,7 @@ pub fn fold(
         None => exchange_of(agreed?, payer, cycle),
     };
     let Fees { lines: fees, returned: mut back, mut tallies } = match agreed {
-        Some(contract) => fees(catalogue, contract, (cycle, whose.until), member, balances),
+        Some(contract) => fees(catalogue, contract, (cycle, whose.until, whose.first), member, balances),
         None => Fees::default(),
     };
     bills.lines.extend(fees.iter().map(|fee| fee.line.clone()));

@@ -127,7 +127,7 @@ pub struct Fees {
 pub fn fees(
     catalogue: &Value,
     contract: &Value,
-    (cycle, known): (&str, i64),
+    (cycle, known, first): (&str, i64, Cycle),
     member: &dyn Fn(&str) -> Member,
     earlier: &BTreeMap<String, Exact>,
 ) -> Fees {
@@ -148,8 +148,10 @@ pub fn fees(
         for due in due(fee, contract, subscription, &member.times, (cycle, known)) {
             let origin = format!("fee:{id}");
 
-            // A share of an earlier cycle's payment returns to whoever paid it.
-            if let Some(share) = &due.back {
+            // A share of an earlier cycle's payment returns to whoever paid it. No bill has a charge from before the
+            // first cycle, so that is credited like one of this cycle.
+            let has_bill = due.charged_from >= start_of(first) || !paid(earlier, id, (due.begins, due.ends)).is_empty();
+            if let Some(share) = due.back.as_ref().filter(|_| has_bill) {
                 let mut payers = Vec::new();
                 for (balance, payer, paid) in paid(earlier, id, (due.begins, due.ends)) {
                     let amount = -shown(catalogue, -rounded(&(paid * share), SCALE));
@@ -322,6 +324,8 @@ struct Due {
     /// What it is for.
     begins: i64,
     until: i64,
+    /// Where the charge begins that it is a part of.
+    charged_from: i64,
     /// Where the fee's period ends.
     ends: i64,
     /// Below zero where it comes back.
@@ -386,7 +390,7 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
     // A one-time fee is due in full in the cycle in which the subscription starts.
     if fee["period"] == "once" {
         let (begins, amount) = (span.0, rounded(&full, SCALE));
-        let due = Due { begins, until: begins, ends: begins, amount, back: None };
+        let due = Due { begins, until: begins, charged_from: begins, ends: begins, amount, back: None };
         return if (from..until).contains(&begins) && begins <= known { vec![due] } else { Vec::new() };
     }
 
@@ -404,7 +408,15 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
             continue;
         }
 
-        let due = |begins: i64, until: i64, amount: Exact| Due { begins, until, ends: last, amount, back: None };
+        let charged_from = begins;
+        let due = |begins: i64, until: i64, amount: Exact| Due {
+            begins,
+            until,
+            charged_from,
+            ends: last,
+            amount,
+            back: None,
+        };
         if text(&fee["in"], "arrears") == "arrears" {
             // An end within the period is settled in the cycle that has it.
             let is_due = if ends < last { has_end } else { last <= until };

@@ -11,6 +11,7 @@ use crate::base::time::{Period, Timestamp};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::billing::adjustments::returned::{EarlierPayment, ReturnedPart, Successor};
 use crate::billing::adjustments::tallies::Tallies;
+use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::body::bill::Source;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::rating::rating_input::IdleSeries;
@@ -58,9 +59,23 @@ fn due(
     let mut parts = Vec::new();
     let (cycle, by, is_last) = (input.period(), input.local_until(), input.is_last_cycle(Some(contract)));
     for span in spans {
-        parts.extend(own.fee.due_in(&cycle, own.quantity, &subscription.schedule(own, span), by, is_last)?);
+        let mut of_span = own.fee.due_in(&cycle, own.quantity, &subscription.schedule(own, span), by, is_last)?;
+        for part in of_span.iter_mut().filter(|part| was_billed_elsewhere(input, subscription, span, part)) {
+            part.returned = None;
+        }
+        parts.extend(of_span.into_iter().filter(|part| part.returned.is_some() || !part.amount.is_zero()));
     }
     Some(parts)
+}
+
+/// Whether a proration credit is for a charge before the customer's first cycle. No bill here shows what was paid, so
+/// the credit is a negative charge at the current price.
+fn was_billed_elsewhere(input: &FoldInput<'_>, subscription: &Subscription, span: Span, part: &FeePart) -> bool {
+    let is_of_period = |key: &BalanceKey| key.period.is_some_and(|period| period.until == part.of.until);
+    part.returned.is_some()
+        && input.machine > FIRST_MACHINE
+        && span.from.max(part.of.from) < input.hierarchy.calendar.start(input.hierarchy.first)
+        && !BalanceKey::all_paid_ahead(&input.balances, subscription.id.as_str()).any(|(key, _)| is_of_period(key))
 }
 
 /// The days on which the clauses that a fee meets change.

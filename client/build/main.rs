@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 21] = [
+const FILES: [&str; 22] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -27,6 +27,7 @@ const FILES: [&str; 21] = [
     "events.proto",
     "receivables.proto",
     "collection.proto",
+    "migration.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

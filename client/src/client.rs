@@ -7,6 +7,7 @@ mod ask;
 mod calls;
 mod events;
 mod invoices;
+mod migration;
 mod numbers;
 mod offboarding;
 mod payments;

@@ -162,6 +162,7 @@ fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
         amends: Default::default(),
         invoice_numbers: Default::default(),
         recipient: None,
+        is_shadow: false,
     }
 }
 

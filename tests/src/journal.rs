@@ -158,6 +158,7 @@ pub fn invoice(body: &BillBody, credited: Option<&BillBody>) -> Invoice {
         amends: Default::default(),
         invoice_numbers: Default::default(),
         recipient: None,
+        is_shadow: false,
     }
 }
 

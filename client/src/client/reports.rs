@@ -53,7 +53,19 @@ impl Client {
         slots: Range<u16>,
         with_usage: bool,
     ) -> ReportParts<proto::BillsPartReply> {
-        let request = move |slots| proto::BillsPartRequest { cycle: cycle.to_string(), slots, with_usage };
+        let request =
+            move |slots| proto::BillsPartRequest { cycle: cycle.to_string(), slots, with_usage, with_shadow: false };
+        self.parts(rpc::reports::BILLS_PART, slots, request, |part| part.slots)
+    }
+
+    /// The same with shadow bills, and without usage.
+    pub fn bills_parts_with_shadow(&self, cycle: CycleId, slots: Range<u16>) -> ReportParts<proto::BillsPartReply> {
+        let request = move |slots| proto::BillsPartRequest {
+            cycle: cycle.to_string(),
+            slots,
+            with_usage: false,
+            with_shadow: true,
+        };
         self.parts(rpc::reports::BILLS_PART, slots, request, |part| part.slots)
     }
 

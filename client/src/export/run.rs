@@ -151,6 +151,7 @@ pub(super) async fn chunk_from(
     } else {
         reader.of_part(&customer, part).await?
     };
+    invoices.retain(|invoice| !invoice.is_shadow);
     if selection.datasets.contains(&Dataset::InvoiceDetail) {
         reader.find_amended(&customer, &mut invoices).await?;
     }

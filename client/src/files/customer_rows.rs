@@ -22,13 +22,14 @@ use crate::proto::CreateCustomerRequest;
 use crate::wire::profiles::{metadata_in, metadata_out};
 
 /// The columns of a customer import.
-const COLUMNS: [&str; 16] = [
+const COLUMNS: [&str; 17] = [
     "customer",
     "since",
     "contract",
     "catalogue",
     "plan",
     "seats",
+    "wave",
     "name",
     "email",
     "address",
@@ -49,7 +50,7 @@ const METADATA_PREFIX: &str = "metadata.";
 const NUMBERS: [&str; 2] = ["seats", "amount"];
 const DAYS: [&str; 3] = ["since", "due", "signed"];
 /// The optional columns that decide what is billed or collected.
-const TERMS: [&str; 7] = ["since", "plan", "seats", "contract", "due", "currency", "payer"];
+const TERMS: [&str; 8] = ["since", "plan", "seats", "wave", "contract", "due", "currency", "payer"];
 
 /// The number of a line, and its row or why it has none.
 pub type Line<R> = (u64, Result<R, String>);
@@ -147,6 +148,7 @@ fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
             "catalogue" => row.catalogue = value,
             "plan" => row.plan = value,
             "seats" => row.seats = value,
+            "wave" => row.wave = value,
             "name" => row.name = value,
             "email" => row.email = value,
             "address" | "address_2" | "address_3" | "address_4" => row.address.push(value),

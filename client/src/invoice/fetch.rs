@@ -19,7 +19,7 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
 use crate::task::Offload;
-use crate::wire::bills::body_of;
+use crate::wire::bills::{SHADOW, body_of};
 use crate::wire::profiles::bill_profile_in;
 
 /// Reads invoices, and each catalogue once.
@@ -152,6 +152,7 @@ impl InvoiceReader {
                     amends: AmendedBills::default(),
                     invoice_numbers: numbered.into_iter().collect(),
                     recipient: None,
+                    is_shadow: bill.status == SHADOW,
                 };
                 invoice.recipient = bill.profile.map(|profile| bill_profile_in(profile).recipient(invoice.bill_to()));
                 invoices.push(invoice);

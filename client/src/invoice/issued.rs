@@ -55,6 +55,8 @@ pub struct Invoice {
     pub invoice_numbers: BTreeMap<String, String>,
     /// The profile that the bill was issued under, completed from the contract's `bill_to`.
     pub recipient: Option<BillToDocument>,
+    /// It charges nobody, so it must not pass for an invoice.
+    pub is_shadow: bool,
 }
 
 /// The numbers of the earlier bills that a bill changes.
@@ -114,7 +116,7 @@ impl Invoice {
 
     /// Whether the payer gets e-invoices.
     pub fn is_e_invoice(&self) -> bool {
-        self.bill_to().and_then(|own| own.e_invoice).unwrap_or(self.seller.issuer.e_invoice)
+        !self.is_shadow && self.bill_to().and_then(|own| own.e_invoice).unwrap_or(self.seller.issuer.e_invoice)
     }
 
     /// Whether the bill is printed as a credit note.
@@ -150,6 +152,9 @@ impl Invoice {
 
     /// The day by which it is to be paid; `None` where nothing is.
     pub fn due_day(&self) -> Option<Timestamp> {
+        if self.is_shadow {
+            return None;
+        }
         (self.body.payable > Money::ZERO).then(|| Timestamp(self.day().0 + i64::from(self.payment_days()) * DAY))
     }
 

@@ -20,10 +20,16 @@ pub struct PartyBlock<'i> {
 }
 
 pub fn title(invoice: &Invoice) -> &str {
+    if invoice.is_shadow {
+        return "Shadow bill, not an invoice";
+    }
     invoice.word(if invoice.is_credit_note() { "Credit note" } else { "Invoice" })
 }
 
 pub fn payable_word(invoice: &Invoice) -> &str {
+    if invoice.is_shadow {
+        return invoice.word("Total");
+    }
     invoice.word(if invoice.is_credit_note() { "Amount credited" } else { "Amount due" })
 }
 

@@ -75,6 +75,12 @@ impl Format {
 /// # Errors
 /// The format is an e-invoice, and the bill does not meet EN 16931.
 pub fn print(invoice: &Invoice, format: Format) -> Result<Printout, Error> {
+    if invoice.is_shadow && !matches!(format, Format::Html | Format::Pdf) {
+        let number = &invoice.number;
+        return Err(Error::invalid(format!(
+            "{number} is a shadow bill, which has no e-invoice; print it as HTML or PDF"
+        )));
+    }
     let bytes = match format {
         Format::Html => html::page(invoice)?.into_bytes(),
         Format::Ubl => ubl::write(&EInvoice::of(invoice, &ItemizedInvoice::of(invoice)?)?),

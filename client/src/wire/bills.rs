@@ -7,6 +7,9 @@ use reckoner_shard::billing::view::{LineView, UsedView};
 use crate::error::Error;
 use crate::proto;
 
+/// The status of a bill that charges nobody, because its customer is being migrated.
+pub const SHADOW: &str = "shadow";
+
 /// The body of a bill that was asked for in canonical form. Bytes that do not have the stated hash are an error.
 pub fn body_of(bill: &proto::Bill) -> Result<BillBody, Error> {
     let broken = |why: String| Error::invalid(format!("cannot read bill '{}': {why}; try another node", bill.number));

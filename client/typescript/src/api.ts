@@ -273,7 +273,7 @@ export interface BillProfile {
 export interface Bill {
   /** The bill number. Each payer has a separate sequence. Empty for an estimate. */
   number: string;
-  /** The status of the bill: `estimate`, `issued` or `voided`. */
+  /** The status of the bill: `estimate`, `issued`, `voided`, or `shadow` for a bill that charges nobody. */
   status: string;
   /** The time at which the bill was issued. Absent for an estimate. */
   issued_at?: Instant;
@@ -327,8 +327,8 @@ export interface BillSummary {
   /** The billing cycle, such as `2024-09`. */
   cycle: string;
   /**
-   * The status of the bill: `issued`, `voided`, or `lost` if no node has a copy of it. A `lost` row without a
-   * number represents all bills of its cycle.
+   * The status of the bill: `issued`, `voided`, `shadow`, or `lost` if no node has a copy of it. A `lost` row
+   * without a number represents all bills of its cycle.
    */
   status: string;
   /** Decimal amount due. Empty if the bill is lost. */
@@ -992,6 +992,8 @@ export interface Hierarchy {
   name: string;
   /** The e-mail address from the customer's profile. Empty if it has none. */
   email: string;
+  /** The customer's migration wave. Empty if it has none. */
+  wave: string;
 }
 
 /** The result of creating or updating a customer. */
@@ -1272,6 +1274,8 @@ export interface CreateCustomerRequestInput {
    * `5d`.
    */
   grace?: string;
+  /** The migration wave, which the catalogue must list. The customer gets shadow bills until the wave is live. */
+  wave?: string;
 }
 
 /** The status of one node. */
@@ -3007,6 +3011,8 @@ export class Api {
      * `5d`.
      */
     grace?: string;
+    /** The migration wave, which the catalogue must list. The customer gets shadow bills until the wave is live. */
+    wave?: string;
   }): Promise<ProfileReply> {
     return this.#call({ verb: "POST", path: path`/v1/signups`, body: options });
   }

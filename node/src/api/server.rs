@@ -22,8 +22,8 @@ use super::admin::health;
 use super::admin::internal;
 use super::customers::documents;
 use super::customers::grants;
-use super::customers::offboarding;
 use super::customers::profiles;
+use super::customers::{migration, offboarding};
 use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
 use super::invoicing::invoices;
@@ -164,6 +164,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::numbers::service(numbers::NumbersService(context.clone())),
         rpc::offboarding::service(offboarding::OffboardingService(context.clone())),
+        rpc::migration::service(migration::MigrationService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::collection::service(collection::CollectionService(context.clone())),

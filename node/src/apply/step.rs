@@ -137,19 +137,23 @@ async fn holding(context: &Arc<Context>, job: &JobRow, holds: bool) -> Result<BT
                 let (Content::Catalogue(document), _) = content(context, job, step).await? else { continue };
                 let (name, hash, mut effective) = (document.name.clone(), hash_of(job, step)?, document.effective);
                 let (mut stages, mut not_for, mut changed_meters) = (0, Arc::default(), Vec::new());
+                let mut waves = Box::default();
                 if holds {
                     let known = blobs::catalogue(context, &hash).await;
                     known.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
                     if let Some(compiled) = context.catalogues.catalogue(&hash) {
                         (stages, not_for) = (bits_of(&compiled.stages), compiled.not_for.clone());
                         let newest = backdating::version_at(context, &compiled, u32::MAX).await?;
-                        changed_meters = newest.map(|own| own.changed_meters(&compiled)).unwrap_or_default();
+                        changed_meters = newest.as_ref().map(|own| own.changed_meters(&compiled)).unwrap_or_default();
                         if backdating::is_allowed(context, &compiled).await? {
                             (effective, stages) = (CycleId::LAST, u32::MAX);
+                        } else if let Some(newest) = newest {
+                            waves = Box::new(newest.wave_change(&compiled));
                         }
                     }
                 }
-                let command = Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds };
+                let command =
+                    Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds };
                 known.insert(step.document, command.clone());
                 command
             }

@@ -114,9 +114,10 @@ mod tests {
 
     #[test]
     fn every_call_says_who_may_make_it_and_where_it_stands() {
-        // Packed usage, backups, routing and founding are for our own client; usage has paths of its own.
+        // Packed usage, backups, routing, founding and migration are for our own client; usage has paths of its own.
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
-                         SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart";
+                         SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart \
+                         LoadCounters ContinueBillIds LoadProducers ShowProducer Describe";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 49] = [
+const TABLE: [(&str, Confinement, &str); 53] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
@@ -56,6 +56,10 @@ const TABLE: [(&str, Confinement, &str); 49] = [
     ("B", Open, "Profiles.Import"),
     ("B", ByCustomer, "Amendments.GrantCredit Amendments.GrantCoupon Amendments.AddAccount"),
     ("B", ByCustomer, "Amendments.TopUp Amendments.SetAutoTopUp Amendments.StopAutoTopUp"),
+    ("B", ByCustomer, "Migration.LoadCounters Migration.ContinueBillIds"),
+    ("B", Closed, "Migration.LoadProducers"),
+    ("PB", Open, "Migration.ShowProducer"),
+    ("OA", Closed, "Migration.Describe"),
     ("RBOA", Closed, "Numbers.ListSeries"),
     ("RBA", Closed, "Numbers.Find"),
     ("BO", Closed, "Numbers.Resume"),

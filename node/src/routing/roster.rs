@@ -358,6 +358,7 @@ pub fn hierarchy(context: &Context, view: &View, root: &AccountId, shard: ShardI
             hash: version.hash.to_vec().into(),
         }),
         ends_on: tree.ends_on.map(|day| day.date().to_string()).unwrap_or_default(),
+        wave: tree.wave.as_ref().map(ToString::to_string).unwrap_or_default(),
         first_cycle: cycles.first.to_string(),
         cycles: cycles_out(&tree, &cycles, now),
     })

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::calendar::{Calendar, ZoneOffsetDocument};
-use crate::base::id::{AccountId, BadId, CatalogueName, Currency, GroupName};
+use crate::base::id::{AccountId, BadId, CatalogueName, Currency, GroupName, WaveName};
 use crate::base::money::Money;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::spelling::SpellChecker;
@@ -69,6 +69,10 @@ pub struct HierarchyDocument {
     /// hierarchy must already exist and have the same payers. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// The customer's migration wave, which the catalogue must list in `waves`. The customer gets shadow bills until
+    /// its wave is live. A later document that omits this field keeps the wave, and `""` removes it. Default: no wave.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wave: Option<String>,
     /// The schedule of the customer's billing cycles.
     pub cycles: CyclesDocument,
 }
@@ -142,6 +146,10 @@ pub struct CyclesDocument {
     /// changes this date, and a document that omits it keeps it. Default: no end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_on: Option<Timestamp>,
+    /// The first cycle with real bills, as a month such as `2024-09`. Earlier cycles get shadow bills. A later document
+    /// that omits this field keeps it. Default: the first cycle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub live_from: Option<CycleId>,
 }
 
 /// Checks that an end date is a whole day that leaves the customer at least one day of its first cycle.
@@ -283,6 +291,11 @@ impl HierarchyDocument {
         if payers.contains(&self.root) { self.root.clone() } else { payers[0].clone() }
     }
 
+    /// The customer's wave once this document is applied to a customer in the `current` one.
+    pub fn wave_after(&self, current: Option<&WaveName>) -> Option<WaveName> {
+        self.wave.as_deref().map_or_else(|| current.cloned(), |name| WaveName::new(name).ok())
+    }
+
     /// Canonical bytes, for entries and hashes.
     pub fn canonical(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a document of strings is always JSON")
@@ -305,6 +318,9 @@ impl HierarchyDocument {
             && let Err(why) = check_end_date(&self.cycles.calendar().unwrap_or_default(), self.cycles.first, day)
         {
             problems.error(&top.key("cycles").key("ends_on"), why, "give a date such as 2026-12-11, or remove the key");
+        }
+        if let Some(Err(why)) = self.wave.as_deref().filter(|name| !name.is_empty()).map(WaveName::new) {
+            problems.error(&top.key("wave"), why.to_string(), "use one of the catalogue's `waves`");
         }
         if let Err(why) = self.cycles.calendar() {
             problems.error(

@@ -52,6 +52,7 @@ impl Hierarchy {
             catalogue: self.catalogue.clone(),
             interim: self.interim.clone(),
             calendar: self.calendar.clone(),
+            wave: self.wave.clone(),
             payers: self.payers.clone(),
             groups: self.groups.clone(),
             accounts,

@@ -3,7 +3,7 @@
 use super::document::{Close, Grace, Interim};
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
 use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, CatalogueName, Currency, GroupName};
+use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, WaveName};
 use crate::base::time::{CycleId, Period, Timestamp};
 
 /// A hierarchy taken apart, for durable bytes.
@@ -18,6 +18,8 @@ pub struct Parts {
     pub interim: Interim,
     pub calendar: Calendar,
     pub ends_on: Option<Timestamp>,
+    pub wave: Option<WaveName>,
+    pub live_from: Option<CycleId>,
     pub payers: Vec<AccountId>,
     pub groups: Vec<GroupName>,
     pub accounts: Vec<AccountParts>,
@@ -61,6 +63,8 @@ impl Hierarchy {
             interim: self.interim.clone(),
             calendar: self.calendar.clone(),
             ends_on: self.ends_on,
+            wave: self.wave.clone(),
+            live_from: self.live_from,
             payers: self.payers.clone(),
             groups: self.groups.clone(),
             accounts: self.accounts.iter().map(account).collect(),
@@ -96,6 +100,8 @@ impl Hierarchy {
             interim: parts.interim,
             calendar: parts.calendar,
             ends_on: parts.ends_on,
+            wave: parts.wave,
+            live_from: parts.live_from,
             payers: parts.payers,
             groups: parts.groups,
             accounts,

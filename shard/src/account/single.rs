@@ -3,7 +3,7 @@
 use super::document::{Close, Grace, Interim};
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
 use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, CatalogueName};
+use crate::base::id::{AccountId, CatalogueName, WaveName};
 use crate::base::time::CycleId;
 
 impl Hierarchy {
@@ -26,10 +26,17 @@ impl Hierarchy {
             interim: Interim::default(),
             calendar: Calendar::default(),
             ends_on: None,
+            wave: None,
+            live_from: None,
             payers: vec![root.clone()],
             groups: Vec::new(),
             accounts: vec![Account { id: root.clone(), periods: None, terms }],
         }
+    }
+
+    /// The same hierarchy in a migration wave.
+    pub fn in_wave(self, wave: Option<WaveName>) -> Hierarchy {
+        Hierarchy { wave, ..self }
     }
 
     /// Gives what [`Hierarchy::single`] has made to another customer.

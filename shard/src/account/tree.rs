@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{AccountDocument, Close, CyclesDocument, Grace, HierarchyDocument, HierarchyKind, Interim};
 use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, CatalogueName, Currency, GroupName};
+use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, WaveName};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
 
@@ -23,6 +23,9 @@ pub struct Hierarchy {
     pub calendar: Calendar,
     /// The first day without service, in local time.
     pub ends_on: Option<Timestamp>,
+    pub wave: Option<WaveName>,
+    /// Earlier cycles get shadow bills.
+    pub live_from: Option<CycleId>,
     /// In the order in which they were added: terms point into it, so nothing is ever removed.
     pub(super) payers: Vec<AccountId>,
     /// As `payers`.
@@ -118,6 +121,8 @@ impl Hierarchy {
             interim: document.cycles.interim.clone(),
             calendar: document.cycles.calendar().unwrap_or_default(),
             ends_on: document.cycles.ends_on,
+            wave: document.wave_after(None),
+            live_from: document.cycles.live_from,
             payers: document.payers(),
             groups: document.groups.clone(),
             accounts: Vec::new(),
@@ -140,6 +145,8 @@ impl Hierarchy {
         next.calendar = document.cycles.calendar().unwrap_or_default();
         (next.close, next.grace) = (document.cycles.close, document.cycles.grace);
         next.interim = document.cycles.interim.clone();
+        next.wave = document.wave_after(self.wave.as_ref());
+        next.live_from = document.cycles.live_from.or(self.live_from);
         let indexes = self.indexes();
         next.payers.extend(document.payers().into_iter().filter(|payer| !indexes.payers.contains_key(payer)));
         next.groups.extend(document.groups.iter().filter(|group| !indexes.groups.contains_key(group)).cloned());
@@ -382,6 +389,8 @@ impl Hierarchy {
             interim: Interim::default(),
             calendar: self.calendar.clone(),
             ends_on: self.ends_on,
+            wave: self.wave.clone(),
+            live_from: self.live_from,
         }
     }
 
@@ -437,6 +446,7 @@ impl Hierarchy {
             groups,
             accounts,
             partial: false,
+            wave: self.wave.as_ref().map(ToString::to_string),
             cycles: CyclesDocument {
                 first: self.first,
                 close: self.close,
@@ -446,6 +456,7 @@ impl Hierarchy {
                 zone: self.calendar.zone().map(str::to_owned),
                 offsets: self.calendar.listed().to_vec(),
                 ends_on: self.ends_on,
+                live_from: self.live_from,
             },
         }
     }

@@ -132,6 +132,11 @@ name_id!(
     "catalogue"
 );
 name_id!(
+    /// A group of customers that go live together in a migration.
+    WaveName,
+    "wave"
+);
+name_id!(
     /// Who pushes usage.
     ProducerId,
     "producer"

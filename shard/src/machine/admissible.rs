@@ -106,6 +106,7 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         | Command::StoreCycle { slot, .. }
         | Command::ForgetLevelRecords { slot, .. } => check_slots(SlotRange { first: slot.0, last: slot.0 }),
         Command::Books(own) => check_slots(SlotRange { first: own.slot.0, last: own.slot.0 }),
+        Command::TakeOver(own) => own.check(),
         Command::Genesis { slots, .. } => slots.iter().copied().try_for_each(check_slots),
         Command::FreezeSlots { slots, .. }
         | Command::ImportSlots { slots, .. }

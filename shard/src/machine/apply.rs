@@ -120,6 +120,7 @@ impl State {
                 Ok(done)
             }
             Command::Offboard(request) => self.offboard(request, effects),
+            Command::TakeOver(request) => self.take_over(request, generation),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::UpdateProfile { root, change } => self.update_profile(root, change),
             Command::ActivateCatalogue { name, version, hash, effective } => {
@@ -128,11 +129,11 @@ impl State {
                 let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
                 self.activate_catalogue(name, version, effects)
             }
-            Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds: true } => {
+            Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds: true } => {
                 let (hash, effective, not_for) = (*hash, *effective, not_for.clone());
                 // Its number follows once everybody can have it.
                 let version = CatalogueVersion { version: u64::MAX, hash, effective, not_for };
-                self.hold_catalogue(name, version, *stages, changed_meters)
+                self.hold_catalogue(name, version, (*stages, waves), changed_meters)
             }
             Command::HoldCatalogue { hash, .. } => Ok(self.release_catalogue(hash)),
 
@@ -238,6 +239,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
             vec![root.clone()]
         }
         Command::Offboard(request) => vec![request.root.clone()],
+        Command::TakeOver(request) => request.root().cloned().into_iter().collect(),
         Command::Books(command) => command.root().cloned().into_iter().collect(),
         Command::Billed { roots, .. } => roots.iter().map(|billed| billed.root.clone()).collect(),
         Command::TransferAccount { step, transfer } => match step {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use super::numbering::register::Reservations;
 use super::offboarding::request::OffboardingRequest;
+use super::takeover::request::Takeover;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
-use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot};
+use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot, WaveName};
 use crate::base::money::Money;
 use crate::base::profile::ProfileChange;
 use crate::base::refusal::Refusal;
@@ -17,6 +18,7 @@ use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
 use crate::placement::SlotRange;
+use crate::pricing::waves::WaveChange;
 use crate::usage::id_runs::IdFindings;
 
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
@@ -55,6 +57,8 @@ pub enum Command {
     UpdateProfile { root: AccountId, change: Box<ProfileChange> },
     /// Ends, deletes or erases a customer.
     Offboard(OffboardingRequest),
+    /// Loads state that another cluster or an earlier release has built up.
+    TakeOver(Box<Takeover>),
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,
     /// nothing that would change that happens until it does, until the same is no longer held, or for a day.
     HoldCatalogue {
@@ -65,6 +69,7 @@ pub enum Command {
         not_for: Arc<[AccountId]>,
         /// The meters that the version changes. They must have no usage from `effective` on.
         changed_meters: Vec<MeterId>,
+        waves: Box<WaveChange>,
         holds: bool,
     },
     /// A catalogue version governs cycles from `effective` on. Its compiled form is handed in beside the entry.
@@ -148,6 +153,8 @@ pub struct Enrolment {
     pub profiles: Vec<ProfileChange>,
     /// The caller gave no start date, so an existing customer matches with any. From machine version 2 on.
     pub is_start_implied: bool,
+    /// From machine version 2 on.
+    pub wave: Option<WaveName>,
 }
 
 /// One customer's stored cycle.

@@ -31,6 +31,7 @@ pub mod offboarding;
 pub mod query;
 pub mod simulate;
 pub mod state;
+pub mod takeover;
 pub mod totals;
 
 #[cfg(test)]

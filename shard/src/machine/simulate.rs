@@ -218,6 +218,7 @@ impl SimulatedShard {
     fn new(catalogue: &Catalogue, hierarchy: &HierarchyDocument, cycle: CycleId) -> Result<SimulatedShard, Refusal> {
         let mut hierarchy = hierarchy.clone();
         hierarchy.cycles.first = hierarchy.cycles.first.max(oldest(cycle));
+        (hierarchy.wave, hierarchy.cycles.live_from) = (None, None);
         let first = hierarchy.cycles.first;
         let mut catalogue = catalogue.clone();
         catalogue.effective = catalogue.effective.min(first);

@@ -28,6 +28,6 @@ impl Catalogue {
     /// `newest` version behind that must have the new SKUs already, or they would silently end where it begins.
     pub fn may_be_backdated(&self, base: &Catalogue, newest: &Catalogue) -> bool {
         let is_known = |sku: &Sku| [base, newest].iter().any(|own| own.sku_by_id(sku.id.as_str()).is_some());
-        self.extends(base) && (base.hash == newest.hash || self.skus().iter().all(is_known))
+        self.extends(base) && self.waves == base.waves && (base.hash == newest.hash || self.skus().iter().all(is_known))
     }
 }

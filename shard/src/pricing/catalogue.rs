@@ -402,6 +402,7 @@ pub struct Catalogue {
     /// The first hold for a payer that names none. Without any, no bill is booked.
     pub terms: Vec<PaymentTerms>,
     pub shared: Vec<super::shared_terms::SharedTerms>,
+    pub waves: BTreeMap<crate::base::id::WaveName, super::document::WaveState>,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,
     /// As the meters.

@@ -151,6 +151,7 @@ impl Compiler<'_> {
             e_invoice_issuer: document.issuer.clone().filter(|own| own.e_invoice),
             terms: document.terms.clone(),
             shared: document.shared.clone(),
+            waves: document.waves.clone(),
             meters: Vec::new(),
             skus: Vec::new(),
             prices,
@@ -234,6 +235,7 @@ impl Compiler<'_> {
             ("prices", document.prices.len()),
             ("pools", document.pools.len()),
             ("fees", document.fees.len()),
+            ("waves", document.waves.len()),
         ];
         for (field, count) in lists {
             if count > ITEMS_MAX {

@@ -13,7 +13,7 @@ use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
 use super::shared_terms::SharedTerms;
-use crate::base::id::{AccountId, CatalogueName, Currency};
+use crate::base::id::{AccountId, CatalogueName, Currency, WaveName};
 use crate::base::party::{IssuerDocument, ServiceDocument};
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
@@ -95,6 +95,22 @@ pub struct CatalogueDocument {
     /// ledger and collected. A payer uses the first policy unless you assign it another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub terms: Vec<PaymentTerms>,
+    /// The migration waves by name, each `live` or `shadow`. The customers of a wave get shadow bills in every cycle
+    /// whose catalogue version does not call the wave live. A version must list every wave that has customers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, WaveState>"))]
+    pub waves: BTreeMap<WaveName, WaveState>,
+}
+
+/// Whether the customers of a migration wave get real bills.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum WaveState {
+    /// Bills are numbered, booked, sent and exported.
+    Live,
+    /// Bills are computed and stored, but they charge nobody.
+    Shadow,
 }
 
 /// The settings that determine when and how the amounts on a bill are rounded.

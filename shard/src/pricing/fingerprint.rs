@@ -9,7 +9,7 @@ use super::document::CatalogueDocument;
 pub(super) struct Fingerprint {
     /// One hash for each SKU, price and service name, sorted.
     pub entries: Vec<u128>,
-    /// The hash of everything else that can affect a bill.
+    /// The hash of everything else that can affect a bill's amounts.
     pub rest: u128,
 }
 
@@ -20,6 +20,7 @@ impl Fingerprint {
             kind: _,
             effective: _,
             source: _,
+            waves: _,
             skus,
             prices,
             services,

@@ -37,4 +37,5 @@ pub mod selector;
 pub mod shared_terms;
 pub mod spread;
 mod successor;
+pub mod waves;
 pub mod zones;

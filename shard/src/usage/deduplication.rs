@@ -10,6 +10,7 @@ use hashbrown::HashTable;
 
 use super::chunks::Chunks;
 use super::ids::{IdIndex, Ids, ProducerHash, producer_hash};
+use super::inherited_ids::InheritedIds;
 use super::numbers::{NumberStatus, Numbers};
 use super::recent_ids::{RecentIds, RecentIndex};
 use crate::base::refusal::{Reason, Refusal};
@@ -67,6 +68,7 @@ pub struct Deduplication {
     pub ids: Ids,
     pub recent: RecentIds,
     pub departed: Arc<DepartedProducers>,
+    pub inherited: InheritedIds,
 }
 
 /// Names to places. Only ever looked up, never iterated, and rebuilt rather than stored.
@@ -164,7 +166,13 @@ impl Deduplication {
     /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Deduplication {
         let (ids, recent) = (self.ids.freeze(), self.recent.freeze());
-        Deduplication { producers: self.producers.freeze(), ids, recent, departed: self.departed.clone() }
+        Deduplication {
+            producers: self.producers.freeze(),
+            ids,
+            recent,
+            departed: self.departed.clone(),
+            inherited: self.inherited.clone(),
+        }
     }
 }
 

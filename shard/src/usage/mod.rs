@@ -7,6 +7,7 @@ pub mod deduplication;
 pub mod id_runs;
 pub mod id_shares;
 pub mod ids;
+pub mod inherited_ids;
 pub mod last_totals;
 pub mod numbers;
 pub mod observation;

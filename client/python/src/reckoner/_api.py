@@ -696,6 +696,7 @@ class Hierarchy:
     ends_on: str
     name: str
     email: str
+    wave: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1788,10 +1789,10 @@ class Api:
 
     documents_list_catalogues_2 = documents_list_catalogue_versions
 
-    def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None) -> ProfileReply:
+    def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, wave: str | None = None) -> ProfileReply:
         """Creates a customer with its profile and plan, atomically. Repeating the request changes nothing, also on a
         later day. The request is rejected if the customer exists with other details. Roles: billing."""
-        return decode(ProfileReply, self._call("POST", "/v1/signups", {}, {}, {"customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata, "plan": plan, "seats": seats, "contract": contract, "catalogue": catalogue, "since": since, "close": close, "grace": grace}))
+        return decode(ProfileReply, self._call("POST", "/v1/signups", {}, {}, {"customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata, "plan": plan, "seats": seats, "contract": contract, "catalogue": catalogue, "since": since, "close": close, "grace": grace, "wave": wave}))
 
     def profiles_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
         """Creates up to 10,000 customers with their profiles and plans. The response has a result for each row.

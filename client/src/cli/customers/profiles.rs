@@ -72,6 +72,9 @@ pub struct CreateArguments {
     /// Number of seats of the plan. Defaults to 1
     #[arg(long, value_name = "NUMBER", requires = "plan")]
     seats: Option<String>,
+    /// Migration wave, which the catalogue must list. The customer gets shadow bills until the wave is live
+    #[arg(long, value_name = "NAME")]
+    wave: Option<String>,
     /// Name of a shared contract
     #[arg(long, value_name = "NAME")]
     contract: Option<String>,
@@ -133,6 +136,7 @@ fn sign_up(arguments: CreateArguments) -> CreateCustomerRequest {
         plan: arguments.plan.unwrap_or_default(),
         seats: arguments.seats.unwrap_or_default(),
         contract: arguments.contract.unwrap_or_default(),
+        wave: arguments.wave.unwrap_or_default(),
         catalogue: arguments.catalogue.unwrap_or_default(),
         since: arguments.since.unwrap_or_default(),
         close: arguments.close,

@@ -131,7 +131,7 @@ pub async fn run(
         out.table(&[name, "billed", "simulated", "difference"], &[1, 2, 3], rows.collect());
         out.line("");
     }
-    let issued = bundle.bills.iter().filter(|bill| bill.status == "issued").count();
+    let issued = bundle.bills.iter().filter(|bill| bill.issued_at_ns.is_some()).count();
     let status = if issued == billed.len() { "issued bills" } else { "estimate" };
     out.say(&format!(
         "priced {} usage counters for billing cycle {cycle} in {currency}, and compared the result with the {status} \

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use crate::cli::output::Out;
 use crate::proto;
+use crate::wire::bills::SHADOW;
 
 /// What the rows of a bill's table are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -102,7 +103,8 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
     let issued = envelope.issued_at.as_ref().map(|at| format!(", issued {at}")).unwrap_or_default();
     let (status, payer, currency) = (&envelope.status, &body.payer, body.currency);
     let payable = body.payable.digits(currency);
-    format!("{status}{number}: {payer} owes {payable} {currency} for {} (customer {}){issued}", body.cycle, body.root)
+    let owes = if status == SHADOW { "would owe" } else { "owes" };
+    format!("{status}{number}: {payer} {owes} {payable} {currency} for {} (customer {}){issued}", body.cycle, body.root)
 }
 
 /// Prints one bill as a table.

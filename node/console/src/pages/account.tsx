@@ -65,10 +65,10 @@ export function BillList({ customer, revision }: { customer: string; revision?: 
                     ) : (
                       <>
                         <a href={link(["bills", customer, bill.number])}>{printedNumber(bill)}</a>
-                        {bill.status === "voided" && (
+                        {["voided", "shadow"].includes(bill.status) && (
                           <>
                             {" "}
-                            <Status of="voided" />
+                            <Status of={bill.status} />
                           </>
                         )}
                         <div class="narrow quiet">{month(bill)}</div>

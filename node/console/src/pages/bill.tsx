@@ -235,6 +235,9 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
           ...paymentFigures(bill, detail),
         ]}
       />
+      {bill.status === "shadow" && (
+        <Notice tone="quiet">This is a shadow bill, which is used to check a migration. It is not payable.</Notice>
+      )}
       {paidBack && (
         <Notice tone="quiet">
           This is a credit note for <a href={link(["bills", detail.customer, paidBack])}>{paidBack}</a>:{" "}

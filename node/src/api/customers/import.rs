@@ -116,7 +116,8 @@ async fn create(
             Err(error) => return Err(error),
         }
     }
-    if is_start_implied || shards.values().flat_map(Groups::values).any(|rows| has_profiles(rows)) {
+    let has_waves = table.enrolments.iter().any(|own| own.wave.is_some());
+    if is_start_implied || has_waves || shards.values().flat_map(Groups::values).any(|rows| has_profiles(rows)) {
         check_upgraded(context).await?;
     }
 
@@ -138,7 +139,7 @@ pub async fn check_upgraded(context: &Context) -> Result<(), ApiError> {
         return Ok(());
     }
     Err(ApiError::unavailable(
-        "sign-ups, profiles and search need every node to run this release; finish the upgrade and try again",
+        "sign-ups, profiles, waves and search need every node to run this release; finish the upgrade and try again",
     ))
 }
 
@@ -181,7 +182,7 @@ fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -
 fn terms_of<'r>(row: &'r CreateCustomerRequest, request: &'r ImportCustomersRequest) -> Result<Terms<'r>, Refusal> {
     let cycles = cycles_of(or(&row.close, &request.close), or(&row.grace, &request.grace))?;
     let catalogue = or(&row.catalogue, &request.catalogue);
-    Ok(Terms { catalogue, contract: &row.contract, plan: &row.plan, seats: &row.seats, cycles })
+    Ok(Terms { catalogue, contract: &row.contract, plan: &row.plan, seats: &row.seats, wave: row.wave.trim(), cycles })
 }
 
 fn cycles_of(close: &str, grace: &str) -> Result<(Close, Grace), Refusal> {

@@ -10,6 +10,7 @@ use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::e_invoice::vat_id;
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::WaveName;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::profile::CustomerProfile;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -39,6 +40,7 @@ pub struct Terms<'r> {
     pub contract: &'r str,
     pub plan: &'r str,
     pub seats: &'r str,
+    pub wave: &'r str,
     pub cycles: (Close, Grace),
 }
 
@@ -93,8 +95,8 @@ impl<'r> TermsTable<'r> {
     ) -> Result<usize, ApiError> {
         let too_many = || {
             let detail = format!(
-                "the request uses more than {TERMS_MAX} combinations of catalogue, contract, plan and seats; split it \
-                 into smaller requests"
+                "the request uses more than {TERMS_MAX} combinations of catalogue, contract, plan, seats and wave; \
+                 split it into smaller requests"
             );
             Refusal::new(Reason::InvalidValue, detail)
         };
@@ -112,10 +114,12 @@ impl<'r> TermsTable<'r> {
         if self.positions.len() >= TERMS_MAX {
             return Err(too_many().into());
         }
+        let wave = Some(terms.wave).filter(|name| !name.is_empty()).map(WaveName::new).transpose();
+        let wave = wave.map_err(|error| Refusal::new(Reason::InvalidValue, error.to_string()))?;
         let (contract, cycles) = (self.contract_of(terms, &catalogue, first)?, terms.cycles);
         let check = move || Ok(enrolment_of(&catalogue, contract, &profile, cycles));
         let position = texts::on_worker(self.context, check).await?.map(|enrolment| {
-            self.enrolments.push(enrolment);
+            self.enrolments.push(Enrolment { wave, ..enrolment });
             self.enrolments.len() - 1
         });
         Ok(self.positions.entry(key).or_insert(position).clone()?)
@@ -234,5 +238,6 @@ fn enrolment_of(
         customers: Vec::new(),
         profiles: Vec::new(),
         is_start_implied: false,
+        wave: None,
     })
 }

@@ -8,6 +8,7 @@ pub(super) mod grants;
 mod import;
 mod import_terms;
 mod jobs;
+pub(super) mod migration;
 mod new_account;
 mod newer_fields;
 pub(super) mod offboarding;

@@ -21,6 +21,9 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""Reason":""#, "words.Reason"),
     (r#""shared":[{"#, "shared"),
     (r#""extends":""#, "extends"),
+    (r#""waves":{""#, "waves"),
+    (r#","wave":""#, "wave"),
+    (r#""live_from":""#, "cycles.live_from"),
 ];
 
 /// Checks the canonical JSON of some documents.

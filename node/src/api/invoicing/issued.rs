@@ -26,6 +26,7 @@ use crate::peers::{contents, history};
 use crate::replica::actor::Read;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::context::Context;
+use reckoner_client::wire::bills::SHADOW;
 
 /// A bill that has its number.
 pub struct IssuedBillRow {
@@ -35,13 +36,18 @@ pub struct IssuedBillRow {
     pub run: Option<u64>,
     pub envelope: IssuedBill,
     pub is_voided: bool,
+    pub is_shadow: bool,
     /// Its body, where that came with it from a page of history.
     body: Option<bytes::Bytes>,
 }
 
 impl IssuedBillRow {
     fn status(&self) -> &'static str {
-        if self.is_voided { "voided" } else { "issued" }
+        match self {
+            IssuedBillRow { is_shadow: true, .. } => SHADOW,
+            IssuedBillRow { is_voided: true, .. } => "voided",
+            _ => "issued",
+        }
     }
 }
 
@@ -59,11 +65,11 @@ pub async fn of_cycle(
     cycle: CycleId,
 ) -> Result<Vec<IssuedBillRow>, Refusal> {
     let CyclesWith { cycles, mut in_page } = history::cycles_with(context, view, root, cycle).await?;
-    let voided = cycles.voided_bills(cycle);
+    let (voided, is_shadow) = (cycles.voided_bills(cycle), cycles.is_shadow(cycle) == Some(true));
     let issued = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(run, bill)| {
         let (kind, is_voided) = (bill.kind(run), voided.contains(&bill.key()));
         let body = in_page.remove(&bill.body_hash).map(Into::into);
-        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), is_voided, body }
+        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), is_voided, is_shadow, body }
     });
     Ok(issued.collect())
 }
@@ -346,6 +352,7 @@ mod tests {
             run: None,
             envelope,
             is_voided: false,
+            is_shadow: false,
             body: None,
         }
     }

@@ -16,7 +16,7 @@ use reckoner_client::proto::{
     OverviewReply, OverviewRequest, OverviewRow,
 };
 use reckoner_client::task::Offload;
-use reckoner_client::wire::bills::body_of;
+use reckoner_client::wire::bills::{SHADOW, body_of};
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -180,7 +180,7 @@ async fn sums_of(
         let (currency, payable) =
             Currency::new(&bill.currency).ok().zip(bill.payable.parse::<Money>().ok()).ok_or_else(lost)?;
         let own = sums.entry((bill.payer.clone(), currency)).or_default();
-        own.billed.0 += payable.0;
+        own.billed.0 += if bill.status == SHADOW { 0 } else { payable.0 };
         if bill.status == "voided" || matches!(&*bill.kind, "refund" | "void") {
             continue;
         }

@@ -39,7 +39,7 @@ impl<'a> PaymentStatuses<'a> {
     }
 
     pub async fn add_to_bill(&mut self, out: &mut Bill, bill: &IssuedBillRow, body: &BillBody) {
-        if body.payable > Money::ZERO && !bill.is_voided {
+        if body.payable > Money::ZERO && !bill.is_voided && !bill.is_shadow {
             let due;
             (due, out.payment_status, out.unpaid) = self.of_ledger(bill).await.unwrap_or_default();
             out.due = self.due_text(due, bill, Some(body));
@@ -47,7 +47,7 @@ impl<'a> PaymentStatuses<'a> {
     }
 
     pub async fn add_to_summary(&mut self, out: &mut BillSummary, bill: &IssuedBillRow) {
-        if out.payable.parse().is_ok_and(|payable: Money| payable > Money::ZERO) && !bill.is_voided {
+        if out.payable.parse().is_ok_and(|payable: Money| payable > Money::ZERO) && !bill.is_voided && !bill.is_shadow {
             let due;
             (due, out.payment_status, out.unpaid) = self.of_ledger(bill).await.unwrap_or_default();
             let needs_body = due.is_none() && out.lines <= LISTED_LINES_MAX;

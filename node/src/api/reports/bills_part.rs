@@ -5,6 +5,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use reckoner_client::customers::CycleState;
 use reckoner_client::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
+use reckoner_client::wire::bills::SHADOW;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::billing::codec;
@@ -38,11 +39,11 @@ pub async fn read(
 ) -> Result<BillsPartReply, ApiError> {
     let cycle = wire::cycle_named(&request.cycle)?;
     let scan = SlotScan::begin(context, request.slots, PART_CUSTOMERS).await?;
-    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle, request.with_usage)).await?;
+    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle, &request)).await?;
     Ok(BillsPartReply { slots: scan.slot_count(), customers })
 }
 
-fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, with_usage: bool) -> Vec<CustomerBills> {
+fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, request: &BillsPartRequest) -> Vec<CustomerBills> {
     let (mut customers, mut writers, mut bytes) = (Vec::new(), PlainWriters::default(), 0);
     for data in scan.slots() {
         let mut roots: Vec<&Root> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
@@ -59,19 +60,21 @@ fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, with_usage: bo
                 continue;
             }
             let is_small = root.series() <= SERIES_MAX && bytes <= PART_BYTES_MAX;
-            let bills = is_small.then(|| bills_of(scan, &month, root, &mut writers)).flatten();
+            let bills = is_small.then(|| bills_of(scan, &month, (root, request.with_shadow), &mut writers)).flatten();
             let own = bills.unwrap_or(CustomerBills { is_omitted: true, ..CustomerBills::default() });
             let documents = own.contracts.iter().chain([&own.hierarchy]);
             bytes += own.bills.iter().map(|bill| &bill.body).chain(documents).map(|own| own.len()).sum::<usize>();
 
             let source = (scan.view(), scan.context.catalogues.as_ref() as &dyn Blobs);
-            let usage =
-                (with_usage && is_small).then(|| counters::of_plain(source, &month, root, &mut writers)).flatten();
+            let usage = (request.with_usage && is_small)
+                .then(|| counters::of_plain(source, &month, root, &mut writers))
+                .flatten();
             bytes += usage.iter().flatten().map(|own| own.encoded_len()).sum::<usize>();
             customers.push(CustomerBills {
                 has_usage: usage.is_some(),
                 usage: usage.unwrap_or_default(),
                 customer: root.name().to_string(),
+                wave: root.wave().map(ToString::to_string).unwrap_or_default(),
                 is_closed: state == CycleState::Issued,
                 ..own
             });
@@ -84,11 +87,11 @@ fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, with_usage: bo
 fn bills_of(
     scan: &SlotScan,
     month: &IssuedMonth<'_>,
-    root: &Root,
+    (root, with_shadow): (&Root, bool),
     writers: &mut PlainWriters,
 ) -> Option<CustomerBills> {
     let mut own = CustomerBills::default();
-    for bill in month.bills(root)? {
+    for bill in month.bills(root)?.into_iter().filter(|bill| with_shadow || !bill.is_shadow) {
         let body = month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?;
         let recipient = match bill.kind {
             Kind::Void => issued::recipient_number(&codec::decode(&body).ok()?, bill.number),
@@ -100,7 +103,7 @@ fn bills_of(
             body_hash: bill.body_hash.to_vec().into(),
             number: bill_number(&bill.payer, bill.number),
             invoice_number: bill.invoice_number.as_deref().unwrap_or_default().to_owned(),
-            status: "issued".to_owned(),
+            status: if bill.is_shadow { SHADOW } else { "issued" }.to_owned(),
             kind: bill.kind.name().to_owned(),
             issued_at_ns: Some(bill.issued_at.0),
             ..Bill::default()
@@ -109,9 +112,9 @@ fn bills_of(
     if !own.bills.is_empty() {
         let contracts = scan.view().contracts(root.name()).ok()?;
         own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
-        if !root.calendar().is_default() {
-            own.hierarchy = root.hierarchy().document(None).canonical().into();
-        }
+    }
+    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.own_hierarchy().is_some() {
+        own.hierarchy = root.hierarchy().document(Some(month.cycle())).canonical().into();
     }
     Some(own)
 }

@@ -11,7 +11,9 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use reckoner_shard::machine::plain_forecast::Forecaster;
+use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::Blobs;
 
 use super::slots::{CUSTOMER_PATIENCE, CUSTOMERS_AT_ONCE, SlotScan, top_in};
 use super::summary_totals::{CustomerTotals, IssuedAmount, SummaryTotals};
@@ -86,13 +88,17 @@ fn from_slot(
     root: &Root,
     totals: &mut CustomerTotals,
 ) -> Option<()> {
-    let unbilled = match root {
+    let mut unbilled = match root {
         Root::Plain(plain) => forecaster.bills(plain, &months[0])?,
         Root::Exception(row) if totals.state == CycleState::Issued && row.cycles.late.is_empty() => Vec::new(),
         Root::Exception(_) => return None,
     };
     for month in months {
         for bill in month.bills(root)? {
+            if bill.is_shadow {
+                unbilled.retain(|body| body.cycle != month.cycle());
+                continue;
+            }
             let body = totals.by_service.then(|| month.body(&bill, forecaster.blobs, forecaster.writers));
             let amount = IssuedAmount { cycle: month.cycle(), kind: bill.kind, number: bill.number };
             match body {
@@ -101,9 +107,15 @@ fn from_slot(
             }
         }
     }
+    unbilled.retain(|body| body.cycle < root.open() || !is_shadow(forecaster.view, root, body.cycle, forecaster.blobs));
     let first_open = root.plain().map_or(CycleId::LAST, |plain| plain.until);
     unbilled.iter().for_each(|body| totals.add_unbilled(body, body.cycle < first_open));
     Some(())
+}
+
+/// Shadow bills charge nobody, so a summary leaves them out, like their estimates.
+fn is_shadow(view: &View, root: &Root, cycle: CycleId, blobs: &dyn Blobs) -> bool {
+    (root.wave().is_some() || root.own_hierarchy().is_some()) && view.is_shadow(root.name(), cycle, blobs) == Ok(true)
 }
 
 async fn by_itself(scan: &SlotScan, totals: &mut CustomerTotals) -> Result<(), ApiError> {
@@ -114,7 +126,8 @@ async fn by_itself(scan: &SlotScan, totals: &mut CustomerTotals) -> Result<(), A
     }
     let both = [cycle.previous(), cycle].into_iter().filter(|own| *own >= cycles.first);
     for cycle in both.clone() {
-        for bill in issued::of_cycle(context, scan.view(), &root, cycle).await? {
+        for bill in issued::of_cycle(context, scan.view(), &root, cycle).await?.into_iter().filter(|own| !own.is_shadow)
+        {
             let amount = IssuedAmount { cycle, kind: bill.kind, number: bill.envelope.number };
             totals.add_issued_body(amount, &issued::body_of(context, &root, &bill).await?);
         }
@@ -122,7 +135,8 @@ async fn by_itself(scan: &SlotScan, totals: &mut CustomerTotals) -> Result<(), A
 
     // A close also corrects older cycles that have late usage.
     let older = cycles.late.keys().copied().filter(|own| *own < cycle.previous() && totals.state != CycleState::Issued);
-    for own in older.chain(both).collect::<Vec<_>>() {
+    let (view, blobs) = (scan.view(), context.catalogues.as_ref());
+    for own in older.chain(both).filter(|own| view.is_shadow(&root, *own, blobs) != Ok(true)).collect::<Vec<_>>() {
         for (_, body) in issued::estimate(context, &scan.read, &root, "", Some(own)).await? {
             totals.add_unbilled(&body, own < cycles.closing().unwrap_or(cycles.open));
         }

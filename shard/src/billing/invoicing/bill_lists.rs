@@ -53,6 +53,12 @@ impl Cycles {
         self.off_cycle.iter().filter(move |own_run| own_run.run.cycle == cycle)
     }
 
+    /// Whether a cycle in memory has shadow bills. `None` until its cutoff or its first bill settles that.
+    pub fn is_shadow(&self, cycle: CycleId) -> Option<bool> {
+        let first_bill = || Some(&self.off_cycle_of(cycle).find(|own| !own.bills.is_empty())?.run.inputs);
+        self.find(cycle).map(|cut| &*cut.inputs).or_else(first_bill).map(|inputs| inputs.is_shadow)
+    }
+
     /// A bill of a cycle that is not a refund.
     pub fn bill(&self, cycle: CycleId, key: (&AccountId, u64)) -> Option<ListedBill<'_>> {
         self.bills_of(cycle).find(|(_, bill)| bill.key() == key)

@@ -413,6 +413,7 @@ mod tests {
             contract: None,
             residence: Default::default(),
             machine: 1,
+            is_shadow: false,
         };
         BillingRun { cycle: cycle(of), index, at: Timestamp(index as i64), interim, cause, inputs }
     }

@@ -81,6 +81,8 @@ pub struct Inputs {
     pub residence: crate::base::residence::Residence,
     /// Version of the machine.
     pub machine: u32,
+    /// The cycle's bills charge nobody: they get no invoice number, are not booked and raise no event.
+    pub is_shadow: bool,
 }
 
 /// What became of a cut cycle.

@@ -15,7 +15,14 @@ fn stamp(text: &str) -> Timestamp {
 }
 
 fn inputs() -> Inputs {
-    Inputs { catalogue_version: 1, catalogue_hash: [1; 32], contract: None, residence: Default::default(), machine: 1 }
+    Inputs {
+        catalogue_version: 1,
+        catalogue_hash: [1; 32],
+        contract: None,
+        residence: Default::default(),
+        machine: 1,
+        is_shadow: false,
+    }
 }
 
 fn asked(at: &str, manual: bool, close: Close) -> CutRequest {

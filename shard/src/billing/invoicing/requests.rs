@@ -93,6 +93,14 @@ impl Cycles {
 
     pub(super) fn check_refund(&self, cycle: CycleId, refund: &Refund) -> Result<(), Refusal> {
         let (_, bill) = self.creditable(cycle, (&refund.payer, refund.number))?;
+        if self.is_shadow(cycle) == Some(true) {
+            let detail = format!(
+                "{} is a shadow bill, which has charged nobody and cannot be refunded; issue the credit note in the \
+                 system that billed {cycle}",
+                bill_number(&bill.payer, bill.number)
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
         check_amount(refund.amount, bill.currency)?;
         check_text("reason", &refund.reason)?;
         check_text("reference", &refund.reference)

@@ -1,11 +1,11 @@
 //! Catalogue versions coming into use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::roots::Root;
 use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, MeterId};
+use crate::base::id::{CatalogueName, MeterId, WaveName};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
@@ -16,6 +16,7 @@ use crate::machine::state::{
 use crate::pricing::catalogue::{Catalogue, Meter};
 use crate::pricing::meter_versions::DECLARE_ANOTHER;
 use crate::pricing::order::{DEFAULT_ORDER, bits_of};
+use crate::pricing::waves::WaveChange;
 
 /// How long a version is held at most, in nanoseconds: whoever asked may be gone for good.
 const PENDING_MAX: i64 = DAY;
@@ -55,7 +56,7 @@ impl State {
         &mut self,
         name: &CatalogueName,
         version: CatalogueVersion,
-        stages: u32,
+        (stages, waves): (u32, &WaveChange),
         changed_meters: &[MeterId],
     ) -> Result<Done, Refusal> {
         let newest = self.catalogues.get(name).and_then(|known| known.last());
@@ -67,7 +68,7 @@ impl State {
         }
         // This check comes first, so that its cycle is not named after an earlier one that it would reject.
         self.check_meters_unused(name, changed_meters, effective)?;
-        self.check_possible(name, &version, stages)?;
+        self.check_possible(name, &version, stages, waves)?;
         let pending = Arc::make_mut(&mut self.pending);
         pending.retain(|_, pending| stamp < pending.until);
         pending.insert(
@@ -86,13 +87,16 @@ impl State {
     fn check_successor(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<Arc<Catalogue>, Refusal> {
         let catalogue = self.compiled.get(&version.hash).expect("an entry's blobs are handed in beside it").clone();
         if self.may_be_backdated(&catalogue) {
-            self.check_possible(name, &CatalogueVersion { effective: CycleId::LAST, ..version.clone() }, u32::MAX)?;
+            let last = CatalogueVersion { effective: CycleId::LAST, ..version.clone() };
+            self.check_possible(name, &last, u32::MAX, &WaveChange::default())?;
             return check_blob(name, version, &catalogue).map(|()| catalogue);
         }
-        self.check_possible(name, version, bits_of(&catalogue.stages))?;
+        let last = self.catalogues.get(name).and_then(|known| known.last());
+        let before = last.map(|last| self.compiled.get(&last.hash).expect("every version in use was loaded"));
+        let waves = before.map(|before| before.wave_change(&catalogue)).unwrap_or_default();
+        self.check_possible(name, version, bits_of(&catalogue.stages), &waves)?;
         check_blob(name, version, &catalogue)?;
-        if let Some(last) = self.catalogues.get(name).and_then(|known| known.last()) {
-            let before = self.compiled.get(&last.hash).expect("every version in use was loaded");
+        if let Some(before) = before {
             check_meters(before, &catalogue)?;
             if self.machine == FIRST_MACHINE && !before.changed_meters(&catalogue).is_empty() {
                 let detail = "changing a meter needs every node to run this release; finish the upgrade first";
@@ -111,7 +115,13 @@ impl State {
     }
 
     /// What of that depends on this shard alone.
-    fn check_possible(&self, name: &CatalogueName, version: &CatalogueVersion, stages: u32) -> Result<(), Refusal> {
+    fn check_possible(
+        &self,
+        name: &CatalogueName,
+        version: &CatalogueVersion,
+        stages: u32,
+        waves: &WaveChange,
+    ) -> Result<(), Refusal> {
         if self.identity.is_none() {
             let detail = format!("shard {} is still being set up and serves no customers yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
@@ -122,6 +132,10 @@ impl State {
         }
         let known = self.catalogues.get(name).map_or(&[][..], Vec::as_slice);
         self.check_version(name, known, version)?;
+        self.check_waves(name, version, waves)?;
+        if !waves.keeps_prices {
+            self.check_not_closed(name, version)?;
+        }
         self.check_contracts(name, version, stages)
     }
 
@@ -165,9 +179,12 @@ impl State {
             );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
+        Ok(())
+    }
 
-        // The version must not change the prices of a closed cycle. A customer's last cycle can close early, so it
-        // keeps the version of its cutoff and does not block other customers.
+    /// A version must not change the prices of a closed cycle. A customer's last cycle can close early, so it keeps
+    /// the version of its cutoff and does not block other customers.
+    fn check_not_closed(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<(), Refusal> {
         let open = |row: &Root| row.open().min(row.last().unwrap_or(CycleId::LAST));
         let has_closed = |row: &Root| row.first() < open(row) || self.machine == FIRST_MACHINE;
         let closed = self.customers(name, version).filter(|row| version.effective < open(row) && has_closed(row));
@@ -186,6 +203,41 @@ impl State {
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
         Ok(())
+    }
+
+    /// A version must list every wave that has customers. A cutover must come before the wave's close, or a month
+    /// would be billed by neither system. A rollback may come later, because issued bills stand.
+    fn check_waves(&self, name: &CatalogueName, version: &CatalogueVersion, waves: &WaveChange) -> Result<(), Refusal> {
+        if waves.dropped.is_empty() && waves.going_live.is_empty() {
+            return Ok(());
+        }
+        let of = |names: &BTreeSet<WaveName>| -> Vec<(&Root, &WaveName)> {
+            let all = self.customers(name, version).filter_map(|root| Some((root, root.wave()?)));
+            all.filter(|(root, wave)| names.contains(wave) && !root.is_after_end(version.effective)).collect()
+        };
+        let names = |all: &[(&Root, _)]| listed(&Vec::from_iter(all.iter().map(|(root, _)| root.name().as_str())));
+
+        let orphans = of(&waves.dropped);
+        if let Some((_, wave)) = orphans.first() {
+            let detail = format!(
+                "this version of catalogue '{name}' does not list the wave '{wave}', which still has customers: {}; \
+                 keep the wave in `waves`, as `live` if its migration is finished",
+                names(&orphans)
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
+        let mut closed = of(&waves.going_live);
+        closed.retain(|(root, _)| root.first().max(version.effective) < root.open());
+        let Some((latest, wave)) = closed.iter().max_by_key(|(root, _)| root.open()) else { return Ok(()) };
+        let detail = format!(
+            "wave '{wave}' cannot go live in {}, because that cycle is already closed for these customers: {}; let \
+             the old system bill it, and set `effective` to {} or later",
+            version.effective,
+            names(&closed),
+            latest.open()
+        );
+        Err(Refusal::new(Reason::EffectiveTooEarly, detail))
     }
 
     /// The hierarchies that a version would be for.

@@ -255,7 +255,16 @@ fn what_a_price_list_is_for_waits_while_others_are_asked() {
     let (name, hash, effective) = (next.name.clone(), next.hash, next.effective);
     let hold = |holds| {
         let (name, not_for) = (name.clone(), Arc::default());
-        Command::HoldCatalogue { name, hash, effective, stages: u32::MAX, not_for, changed_meters: Vec::new(), holds }
+        Command::HoldCatalogue {
+            name,
+            hash,
+            effective,
+            stages: u32::MAX,
+            not_for,
+            changed_meters: Vec::new(),
+            waves: Box::default(),
+            holds,
+        }
     };
     let cut = |name: &str| Command::Cut { root: account("acme"), cycle: cycle(name), manual: true };
     assert_eq!((shard.ok(hold(true)), shard.ok(hold(true))), (Done::Changed, Done::Unchanged));

@@ -65,12 +65,13 @@ impl State {
 
     /// Checks the terms as it would check the documents of one customer, and answers which bills they make unasked.
     fn profile_of(&mut self, enrolment: &Enrolment) -> Result<(Arc<Profile>, AutomaticBills), Refusal> {
-        let Enrolment { catalogue, first, close, grace, .. } = enrolment;
+        let Enrolment { catalogue, first, close, grace, wave, .. } = enrolment;
+        let terms = || (*close, *grace, wave.clone());
         let anybody = AccountId::new(ANY_CUSTOMER).expect("it is a name");
-        let hierarchy = Hierarchy::single(&anybody, catalogue, *first, *close, *grace);
+        let hierarchy = Hierarchy::single(&anybody, catalogue, *first, *close, *grace).in_wave(wave.clone());
         self.check_catalogue(&hierarchy.document(None))?;
         let Some(text) = &enrolment.contract else {
-            return Ok((self.profiles.share(catalogue.clone(), (*close, *grace), None, 0), AutomaticBills::default()));
+            return Ok((self.profiles.share(catalogue.clone(), terms(), None, 0), AutomaticBills::default()));
         };
 
         let standard = StandardContract::read(text)?;
@@ -89,10 +90,9 @@ impl State {
         let catalogue_of = |cycle| self.catalogue_of(catalogue, &anybody, cycle);
         contract.plans().try_for_each(|(_, own)| check_offered(&own.plan, *first, &catalogue_of))?;
 
-        let without = self.profiles.share(catalogue.clone(), (*close, *grace), None, 0);
+        let without = self.profiles.share(catalogue.clone(), terms(), None, 0);
         check_balances(&new_customer(&anybody, &without, enrolment, 1).row(), hierarchy.payers(), Some(&contract))?;
-        let profile =
-            self.profiles.share(catalogue.clone(), (*close, *grace), Some(standard), contract.needed_stages());
+        let profile = self.profiles.share(catalogue.clone(), terms(), Some(standard), contract.needed_stages());
         Ok((profile, AutomaticBills::of(&contract)))
     }
 
@@ -212,6 +212,8 @@ fn check_same(known: &Root, new: &PlainRoot, machine: u32) -> Result<(), Refusal
         "a different contract or start date".to_owned()
     } else if (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
         "a different close mode or grace period".to_owned()
+    } else if profile.wave.is_some() && hierarchy.wave != profile.wave {
+        hierarchy.wave.as_ref().map_or_else(|| "no wave".to_owned(), |wave| format!("the wave '{wave}'"))
     } else {
         return Ok(());
     };

@@ -57,6 +57,8 @@ impl State {
 
         // A repeated document changes nothing; a new one waits for the billing run.
         let known = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].plain());
+        let current = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].wave());
+        self.check_wave(&document, current)?;
         let is_plain = known.is_some_and(|plain| plain.own_hierarchy().is_none());
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
@@ -142,6 +144,7 @@ impl State {
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         };
+        self.check_wave(document, None)?;
         let currency = self.compiled.get(&version.hash).expect("every version in use was loaded").currency;
         refuse_problems(document.check_currency(currency).into_iter().collect())
     }

@@ -13,6 +13,7 @@ pub mod roots;
 mod shared_terms;
 mod unbilled_terms;
 mod versions;
+mod waves;
 
 #[cfg(test)]
 mod documents_test;

@@ -14,6 +14,7 @@ use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::{Cycles, Inputs};
 use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
+use crate::pricing::catalogue::Catalogue;
 
 /// In place of the hash of a hierarchy's document, where no document says what it is now.
 pub(in crate::machine) const NO_DOCUMENT: Hash = [0; 32];
@@ -21,6 +22,9 @@ pub(in crate::machine) const NO_DOCUMENT: Hash = [0; 32];
 /// In place of the ordinal of the open cycle of a hierarchy that is halted or has a calendar of its own: no record of
 /// it is counted without all checks.
 const NO_CYCLE: u32 = u32::MAX / 4;
+
+/// Looks a compiled catalogue up by its hash.
+pub(in crate::machine) type CompiledCatalogue<'a> = &'a dyn Fn(&Hash) -> Option<Arc<Catalogue>>;
 
 /// One version of a hierarchy's contract.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +108,7 @@ impl RootRow {
     pub(in crate::machine) fn inputs_at(
         &self,
         cycle: CycleId,
-        catalogues: &BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
+        (catalogues, compiled): (&BTreeMap<CatalogueName, Vec<CatalogueVersion>>, CompiledCatalogue<'_>),
         machine: u32,
     ) -> Inputs {
         let versions = catalogues.get(&self.hierarchy.catalogue).expect("a hierarchy's catalogue is in use");
@@ -117,6 +121,10 @@ impl RootRow {
             contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
             residence: self.residence,
             machine,
+            is_shadow: self
+                .cycles
+                .is_shadow(cycle)
+                .unwrap_or_else(|| starts_in_shadow(&self.hierarchy, cycle, || compiled(&version.hash))),
         }
     }
 
@@ -140,6 +148,16 @@ impl RootRow {
         let latest = self.contracts.iter().rev().find(|version| version.effective <= cycle)?;
         latest.until.is_none_or(|until| cycle < until).then_some(latest)
     }
+}
+
+/// Whether a cycle that has no bill yet gets shadow bills under a catalogue version.
+pub(in crate::machine) fn starts_in_shadow(
+    hierarchy: &Hierarchy,
+    cycle: CycleId,
+    catalogue: impl FnOnce() -> Option<Arc<Catalogue>>,
+) -> bool {
+    hierarchy.live_from.is_some_and(|live| cycle < live)
+        || hierarchy.wave.is_some() && catalogue().is_none_or(|own| own.is_shadow(hierarchy.wave.as_ref()))
 }
 
 /// The version that governs a customer's cycle: the latest activated one that is theirs and effective by then.

@@ -63,6 +63,11 @@ impl Root {
         self.either(|plain| plain.catalogue, |row| row.catalogue)
     }
 
+    /// Its migration wave.
+    pub fn wave(&self) -> Option<&crate::base::id::WaveName> {
+        self.either(PlainRoot::wave, |row| row.hierarchy.wave.as_ref())
+    }
+
     pub fn calendar(&self) -> &Calendar {
         self.either(|_| &UTC, |row| &row.hierarchy.calendar)
     }

@@ -8,6 +8,7 @@
 //! outcome = 1 (u8, format), Outcome (protobuf)
 //! ```
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::Message;
@@ -22,7 +23,7 @@ use super::wire_values::{
     hash, period_from_wire, period_to_wire, slot, text,
 };
 use crate::base::formats;
-use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
+use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId, WaveName};
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
@@ -30,7 +31,9 @@ use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
 use crate::machine::offboarding::request::OffboardingRequest;
+use crate::machine::takeover::request::Takeover;
 use crate::placement::SlotRange;
+use crate::pricing::waves::WaveChange;
 
 /// First byte of an entry and of an outcome.
 pub const FORMAT: u8 = formats::ENTRY.newest as u8;
@@ -177,7 +180,7 @@ fn to_wire(command: &Command) -> wire::Command {
             let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
             Kind::ActivateCatalogue(version_to_wire(name, &version))
         }
-        Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, holds } => {
+        Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds } => {
             Kind::HoldCatalogue(wire::HoldCatalogue {
                 not_for: not_for.iter().map(ToString::to_string).collect(),
                 name: name.to_string(),
@@ -185,6 +188,9 @@ fn to_wire(command: &Command) -> wire::Command {
                 effective: effective.ordinal(),
                 stages: *stages,
                 changed_meters: changed_meters.iter().map(ToString::to_string).collect(),
+                dropped_waves: waves.dropped.iter().map(ToString::to_string).collect(),
+                waves_going_live: waves.going_live.iter().map(ToString::to_string).collect(),
+                keeps_prices: waves.keeps_prices,
                 holds: *holds,
             })
         }
@@ -255,6 +261,7 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::GrantNumbers(own) => Kind::GrantNumbers(own.clone()),
         Command::Books(own) => Kind::Books(own.encode()),
         Command::Offboard(own) => Kind::Offboard(own.encode()),
+        Command::TakeOver(own) => Kind::TakeOver(own.encode()),
         Command::ExpireIds { before } => Kind::ExpireIds(before.0),
         Command::Tick => Kind::Tick(wire::Empty {}),
         Command::Digest => Kind::Digest(wire::Empty {}),
@@ -304,6 +311,11 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             stages: hold.stages,
             not_for: hold.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?,
             changed_meters: hold.changed_meters.iter().map(|id| id.parse().map_err(text)).collect::<Result<_, _>>()?,
+            waves: Box::new(WaveChange {
+                dropped: waves(&hold.dropped_waves)?,
+                going_live: waves(&hold.waves_going_live)?,
+                keeps_prices: hold.keeps_prices,
+            }),
             holds: hold.holds,
         },
 
@@ -368,11 +380,16 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         Kind::GrantNumbers(own) => Command::GrantNumbers(own),
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
         Kind::Offboard(own) => Command::Offboard(OffboardingRequest::decode(&own)?),
+        Kind::TakeOver(own) => Command::TakeOver(Box::new(Takeover::decode(&own)?)),
         Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },
         Kind::Tick(_) => Command::Tick,
         Kind::Digest(_) => Command::Digest,
         Kind::UpgradeStateMachine(version) => Command::UpgradeStateMachine { version },
     })
+}
+
+fn waves(names: &[String]) -> Result<BTreeSet<WaveName>, String> {
+    names.iter().map(|name| WaveName::new(name).map_err(text)).collect()
 }
 
 fn transfer_to_wire(step: TransferStep, transfer: &AccountTransfer) -> wire_moves::TransferAccount {

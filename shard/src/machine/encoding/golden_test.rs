@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::codec::{Entry, decode_entry};
+use crate::account::document::HierarchyDocument;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{ShardId, Slot};
 use crate::base::profile::ProfileChange;
@@ -38,6 +39,7 @@ use crate::machine::numbering::register::{NumberRange, Reservation, Reservations
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::plain::plain_fold::DoubleFold;
 use crate::machine::state::{MACHINE_VERSION, State};
+use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
 use crate::machine::tests::test_bill_store::TestBillStore;
 use crate::machine::tests::test_shard::*;
 use crate::placement::{SlotRange, slot_of};
@@ -111,6 +113,7 @@ fn history() -> Vec<TestShard> {
         stages: u32::MAX,
         not_for: Arc::default(),
         changed_meters: Vec::new(),
+        waves: Box::default(),
         holds: true,
     });
 
@@ -221,6 +224,24 @@ fn history() -> Vec<TestShard> {
     other.ok(Command::Enrol(Enrolment { catalogue: "eu".parse().unwrap(), profiles, ..imported }));
     assert_eq!(other.send("umbrella", "ids", HeadMode::ById, &rows("umbrella", 1, &[1_000])), "1 accepted");
     assert_eq!(close_slot(&mut other, "umbrella", "2024-09")[0].payable.to_string(), "10.8");
+
+    // A customer's history is loaded and closed in shadow, and its next cycle is live.
+    let mut arrival = HierarchyDocument::from_json(&hierarchy("wayne", "2024-09", "")).unwrap();
+    arrival.cycles.live_from = Some(cycle("2024-10"));
+    other.ok(Command::PutHierarchy { document: arrival.canonical(), job: String::new() });
+    assert_eq!(other.send("wayne", "ids", HeadMode::ById, &rows("wayne", 1, &[300])), "1 accepted");
+    let (root, slot) = (account("wayne"), slot_of("wayne").0);
+    let archive = other.state.view().packed(&root, cycle("2024-09")).unwrap();
+    let numbered = vec![NumberedProducer { name: producer("old"), ranges: vec![(0, 4), (6, 9)] }];
+    let (names, ids) = (vec![producer("ids")], vec![[1, 2, 3]]);
+    for request in [
+        Takeover::Counters { root: root.clone(), archive, clears: true },
+        Takeover::BillCounts { root: root.clone(), counts: vec![(root.clone(), 7)] },
+        Takeover::Producers(InheritedProducers { slot, numbered, names, known_from: Some(5), ids }),
+    ] {
+        other.ok(Command::TakeOver(Box::new(request)));
+    }
+    other.ok(Command::Cut { root, cycle: cycle("2024-09"), manual: true });
     vec![other, store.shard]
 }
 
@@ -403,6 +424,7 @@ fn kind(command: &Command) -> &'static str {
         Command::ExpireIds { .. } => "expire-ids",
         Command::GrantNumbers(_) => "grant-numbers",
         Command::Offboard(_) => "offboard",
+        Command::TakeOver(_) => "take-over",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -410,7 +432,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 33;
+const KINDS: usize = 34;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

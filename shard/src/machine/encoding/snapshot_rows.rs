@@ -332,6 +332,8 @@ pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
         grace_hours: parts.grace.hours,
         calendar: calendar_to_wire(&parts.calendar),
         ends_on: parts.ends_on.map(|day| day.0),
+        wave: parts.wave.as_ref().map(ToString::to_string),
+        live_from: parts.live_from.map(|cycle| cycle.ordinal()),
         payers: parts.payers.iter().map(ToString::to_string).collect(),
         groups: parts.groups.iter().map(ToString::to_string).collect(),
         interim_days: parts.interim.days.iter().map(|day| u32::from(*day)).collect(),
@@ -346,6 +348,13 @@ pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
                 terms: terms(&account.terms),
             })
             .collect(),
+    }
+}
+
+impl wire_state::Hierarchy {
+    /// For tools that read an image outside a node.
+    pub fn to_tree(&self) -> Result<Hierarchy, String> {
+        hierarchy_from_wire(self)
     }
 }
 
@@ -372,6 +381,8 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
         grace: Grace { hours: hierarchy.grace_hours },
         calendar: calendar_from_wire(&hierarchy.calendar)?,
         ends_on: hierarchy.ends_on.map(Timestamp),
+        wave: hierarchy.wave.as_deref().map(str::parse).transpose().map_err(text)?,
+        live_from: hierarchy.live_from.map(cycle).transpose()?,
         interim: Interim {
             days: hierarchy
                 .interim_days

@@ -204,6 +204,10 @@ fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::Sl
     in_parts(known.ids.known_from.iter(), put, |part, (producer, hour)| {
         part.known_from.push(wire_state::KnownFrom { producer: *producer, hour: *hour });
     });
+    in_parts(known.inherited.producers.iter(), put, |part, (producer, hour)| {
+        part.inherited_producers.push(wire_state::KnownFrom { producer: *producer, hour: *hour });
+    });
+    in_parts(known.inherited.ids.iter(), put, |part, (key, body)| part.inherited_ids.extend([key[0], key[1], *body]));
     in_parts(known.departed.producers.iter(), put, |part, (producer, cycle)| {
         part.departed.push(wire_state::DepartedProducer { producer: *producer, cycle: *cycle });
     });
@@ -314,6 +318,8 @@ fn restore_deduplication(part: &wire_state::SlotPart) -> Result<Deduplication, S
         }
     }
     known.ids.known_from = Arc::new(part.known_from.iter().map(|own| (own.producer, own.hour)).collect());
+    known.inherited.producers = part.inherited_producers.iter().map(|own| (own.producer, own.hour)).collect();
+    known.inherited.ids = part.inherited_ids.chunks_exact(3).map(|own| ([own[0], own[1]], own[2])).collect();
     known.departed = Arc::new(DepartedProducers {
         producers: part.departed.iter().map(|own| (own.producer, own.cycle)).collect(),
         everybody: part.forgotten_until,

@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50"
+                33, 34, 40, 45, 50, 55"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -91,6 +91,8 @@ pub mod command {
         UpdateProfile(super::UpdateProfile),
         #[prost(bytes, tag = "50")]
         Offboard(Vec<u8>),
+        #[prost(bytes, tag = "55")]
+        TakeOver(Vec<u8>),
     }
 }
 
@@ -110,6 +112,8 @@ pub struct Profile {
     /// Not in the log.
     #[prost(uint32, tag = "5")]
     pub stages: u32,
+    #[prost(string, optional, tag = "6")]
+    pub wave: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -338,6 +342,8 @@ pub struct Inputs {
     pub machine: u32,
     #[prost(uint32, tag = "40")]
     pub residence: u32,
+    #[prost(bool, tag = "55")]
+    pub is_shadow: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

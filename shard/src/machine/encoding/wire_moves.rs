@@ -47,6 +47,12 @@ pub struct HoldCatalogue {
     pub not_for: Vec<String>,
     #[prost(string, repeated, tag = "60")]
     pub changed_meters: Vec<String>,
+    #[prost(string, repeated, tag = "61")]
+    pub dropped_waves: Vec<String>,
+    #[prost(string, repeated, tag = "62")]
+    pub waves_going_live: Vec<String>,
+    #[prost(bool, tag = "63")]
+    pub keeps_prices: bool,
 }
 
 /// A catalogue version that is about to come into force.

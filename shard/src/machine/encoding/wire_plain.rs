@@ -18,7 +18,7 @@ use super::wire_values::{
 use super::{wire, wire_state};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
 use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, Currency, Slot};
+use crate::base::id::{CatalogueName, Currency, Slot, WaveName};
 use crate::base::money::Money;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
 use crate::base::residence::Residence;
@@ -45,11 +45,12 @@ impl PlainExtras {
 }
 
 impl Profile {
-    fn terms(&self) -> Result<(CatalogueName, Close, Grace), String> {
+    fn terms(&self) -> Result<(CatalogueName, Close, Grace, Option<WaveName>), String> {
         let hours =
             Some(self.grace_hours).filter(|hours| *hours <= GRACE_HOURS_MAX).ok_or("a grace period is too long")?;
         let close = if self.manual { Close::Manual } else { Close::Automatic };
-        Ok((CatalogueName::new(&self.catalogue).map_err(text)?, close, Grace { hours }))
+        let wave = self.wave.as_deref().map(WaveName::new).transpose().map_err(text)?;
+        Ok((CatalogueName::new(&self.catalogue).map_err(text)?, close, Grace { hours }, wave))
     }
 }
 
@@ -57,7 +58,8 @@ impl Enrol {
     pub(in crate::machine) fn of(enrolment: &command::Enrolment) -> Enrol {
         let command::Enrolment { catalogue, close, grace, contract, first, customers, .. } = enrolment;
         let (catalogue, manual, contract) = (catalogue.to_string(), *close == Close::Manual, contract.clone());
-        let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0 };
+        let wave = enrolment.wave.as_ref().map(ToString::to_string);
+        let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0, wave };
         let (names, days) = customers.iter().map(|(name, day)| (name.to_string(), *day)).unzip();
         let (profiles, is_start_implied) = (enrolment.profiles.clone(), enrolment.is_start_implied);
         Enrol { profile, first: first.ordinal(), names, days, profiles, is_start_implied }
@@ -67,7 +69,7 @@ impl Enrol {
         if self.names.len() != self.days.len() {
             return Err("a customer import has different numbers of names and start days".to_owned());
         }
-        let ((catalogue, close, grace), first) = (self.profile.terms()?, cycle(self.first)?);
+        let ((catalogue, close, grace, wave), first) = (self.profile.terms()?, cycle(self.first)?);
         let customers = self.names.iter().zip(self.days).map(|(name, day)| Ok((account(name)?, day)));
         let (customers, contract) = (customers.collect::<Result<_, String>>()?, self.profile.contract);
         Ok(Command::Enrol(command::Enrolment {
@@ -79,6 +81,7 @@ impl Enrol {
             customers,
             profiles: self.profiles,
             is_start_implied: self.is_start_implied,
+            wave,
         }))
     }
 }
@@ -175,15 +178,16 @@ impl RootPacker {
             let contract: Option<Vec<u8>> = own.contract.as_ref().map(|contract| contract.text().into());
             self.contract_bytes += contract.as_ref().map_or(0, Vec::len);
             let (catalogue, manual, stages) = (own.catalogue.to_string(), own.close == Close::Manual, own.stages);
-            terms.profiles.push(Profile { catalogue, manual, grace_hours: own.grace.hours, contract, stages });
+            let wave = own.wave.as_ref().map(ToString::to_string);
+            terms.profiles.push(Profile { catalogue, manual, grace_hours: own.grace.hours, contract, stages, wave });
             next
         });
 
         let cut = plain.cut.as_ref().map_or(0, |own| {
             self.cuts.get(own).copied().unwrap_or_else(|| {
-                let plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash } = **own;
+                let plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash, is_shadow } = **own;
                 let catalogue_hash = catalogue_hash.to_vec();
-                terms.cuts.push(PlainCut { index, at: at.0, machine, catalogue_version, catalogue_hash });
+                terms.cuts.push(PlainCut { index, at: at.0, machine, catalogue_version, catalogue_hash, is_shadow });
                 self.cuts.insert(own.clone(), self.cuts.len() as u32 + 1);
                 self.cuts.len() as u32
             })
@@ -268,20 +272,21 @@ impl SharedTerms {
         shared: &mut Profiles,
     ) -> Result<Arc<plain_root::Profile>, String> {
         let own = self.profiles.get(at).ok_or("a plain customer's billing profile is missing")?;
-        let (catalogue, close, grace) = own.terms()?;
-        let hash = profile_hash(&catalogue, (close, grace), own.contract.as_deref().unwrap_or_default(), own.stages);
+        let (catalogue, close, grace, wave) = own.terms()?;
+        let contract = own.contract.as_deref().unwrap_or_default();
+        let hash = profile_hash(&catalogue, (close, grace, wave.as_ref()), contract, own.stages);
         if let Some(known) = shared.get(&hash) {
             return Ok(known);
         }
         let contract = own.contract.as_deref().map(StandardContract::read).transpose().map_err(text)?;
-        Ok(shared.share(catalogue, (close, grace), contract, own.stages))
+        Ok(shared.share(catalogue, (close, grace, wave), contract, own.stages))
     }
 
     pub(in crate::machine) fn cut(&self, at: usize) -> Result<Arc<plain_root::PlainCut>, String> {
         let own = self.cuts.get(at).ok_or("a plain customer's cycle cutoff is missing")?;
-        let PlainCut { index, machine, catalogue_version, .. } = *own;
+        let PlainCut { index, machine, catalogue_version, is_shadow, .. } = *own;
         let (at, catalogue_hash) = (Timestamp(own.at), hash(&own.catalogue_hash)?);
-        Ok(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash }))
+        Ok(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash, is_shadow }))
     }
 }
 

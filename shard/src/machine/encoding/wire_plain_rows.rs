@@ -57,4 +57,6 @@ pub struct PlainCut {
     pub catalogue_version: u64,
     #[prost(bytes = "vec", tag = "5")]
     pub catalogue_hash: Vec<u8>,
+    #[prost(bool, tag = "6")]
+    pub is_shadow: bool,
 }

@@ -190,6 +190,11 @@ pub struct SlotPart {
     /// Packed rows of restated totals.
     #[prost(bytes = "vec", repeated, tag = "46")]
     pub last_totals: Vec<Vec<u8>>,
+    /// Converted from release `db8d293`: its producers, and the key's halves and the body hash of each record id.
+    #[prost(message, repeated, tag = "47")]
+    pub inherited_producers: Vec<KnownFrom>,
+    #[prost(fixed64, repeated, tag = "48")]
+    pub inherited_ids: Vec<u64>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -307,6 +312,10 @@ pub struct Hierarchy {
     pub calendar: Vec<u8>,
     #[prost(int64, optional, tag = "50")]
     pub ends_on: Option<i64>,
+    #[prost(string, optional, tag = "51")]
+    pub wave: Option<String>,
+    #[prost(uint32, optional, tag = "52")]
+    pub live_from: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -258,6 +258,7 @@ pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
         contract_version: contract.map_or(0, |(version, _)| *version),
         contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
         residence: inputs.residence.code(),
+        is_shadow: inputs.is_shadow,
         // None was written before there was a second.
         machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
     }
@@ -277,6 +278,7 @@ pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, 
         contract,
         residence: Residence::from_code(inputs.residence)?,
         machine,
+        is_shadow: inputs.is_shadow,
     })
 }
 

@@ -31,8 +31,9 @@ impl State {
         manual: bool,
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
-        let (index, stamp, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
-        let pending = self.pending.clone();
+        let (index, stamp, pending) = (self.index, self.stamp, self.pending.clone());
+        self.root_mut(root)?;
+        let inputs = self.inputs_of(root, cycle)?;
         let (live, number) = self.root_mut(root)?;
         let row = live.row_mut(number);
         if row.cycles.is_stored(cycle) {
@@ -40,7 +41,6 @@ impl State {
         }
         row.check_settled(cycle)?;
         check_not_pending(&pending, &row.hierarchy.catalogue, cycle, stamp)?;
-        let inputs = row.inputs_at(cycle, &catalogues, machine);
         let (close, grace) = (row.hierarchy.close, row.hierarchy.grace);
         let step =
             Arc::make_mut(&mut row.cycles).cut(cycle, &CutRequest { index, stamp, manual, close, grace }, inputs)?;

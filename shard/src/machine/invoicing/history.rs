@@ -108,7 +108,7 @@ impl HistoryPage {
             let kind = EventKind::BillIssued { number, cycle, kind, payable: row.payable, currency, due };
             Ok(Event { at: Timestamp(page.issued_at), customer: payer.clone(), payer, kind })
         };
-        let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some());
+        let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some() && !page.is_shadow(row));
         rows.zip(dues).map(event).collect()
     }
 

@@ -56,8 +56,8 @@ impl RunContext<'_> {
     /// A run under the documents of its cycle.
     pub fn run(&self, row: &RootRow, cycle: CycleId, cause: Cause) -> BillingRun {
         let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
-        let (interim, mut inputs) =
-            (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, self.catalogues, self.machine)));
+        let current = || row.inputs_at(cycle, (self.catalogues, &|hash| self.blobs.catalogue(hash)), self.machine);
+        let (interim, mut inputs) = (cut.is_none(), cut.unwrap_or_else(current));
 
         // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
         // current ones, or an old bill could be over-refunded for ever. A void cancels the result of the old ones.

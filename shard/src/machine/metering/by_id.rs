@@ -10,6 +10,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{HOUR, Timestamp};
 use crate::machine::command::Verdict;
 use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
+use crate::usage::inherited_ids::{body_hash, key_of_id};
 
 impl SegmentCounter<'_> {
     /// Gives each record of the segment its verdict.
@@ -49,6 +50,10 @@ impl SegmentCounter<'_> {
             return Err(too_old(producer, Timestamp(known_from.saturating_mul(HOUR)), record.start));
         }
 
+        if !data.deduplication.inherited.producers.is_empty() && self.is_inherited((at, id), record, &target)? {
+            return Ok(Verdict::Duplicate);
+        }
+
         // A known id is a duplicate only if series and content match too.
         let customer = target.root(data);
         let (series, content) = (series_hash_in_cycle(data, record, &target) as u32, record.content_hash());
@@ -82,5 +87,23 @@ impl SegmentCounter<'_> {
         };
         store.insert(self.live, owner, IdEntry { key, series, content }, record.start);
         Ok(verdict)
+    }
+
+    /// Whether release `db8d293` counted the record before its data was converted.
+    #[cold]
+    fn is_inherited(&self, (at, id): (usize, &[u8]), record: &Record<'_>, target: &Target) -> Result<bool, Refusal> {
+        let (producer, data) = (self.segment.producer, &self.live.data);
+        let inherited = &data.deduplication.inherited;
+        let Some(known_from) = inherited.producers.get(&producer_hash(producer)) else { return Ok(false) };
+        if hour_of(record.start) < *known_from {
+            return Err(too_old(producer, Timestamp(known_from.saturating_mul(HOUR)), record.start));
+        }
+        let Some(known) = inherited.ids.get(&key_of_id(producer, id)) else { return Ok(false) };
+        let (series, sizes) =
+            (series_hash_in_cycle(data, record, target), (record.quantity, self.segment.amount.get(at)));
+        match *known == body_hash(series, sizes, (record.start, record.end), record.corrected) {
+            true => Ok(true),
+            false => Err(id_reused(&data.meters[usize::from(target.meter)])),
+        }
     }
 }

@@ -109,7 +109,16 @@ fn a_change_needs_a_cycle_without_usage() {
         let hourly = |effective| version(effective, &[&json!({"bucket": "hour"})]);
         let hold = |Catalogue { name, hash, effective, not_for, .. }| {
             let changed_meters = vec!["m".parse().unwrap()];
-            Command::HoldCatalogue { name, hash, effective, stages: u32::MAX, not_for, changed_meters, holds: true }
+            Command::HoldCatalogue {
+                name,
+                hash,
+                effective,
+                stages: u32::MAX,
+                not_for,
+                changed_meters,
+                waves: Box::default(),
+                holds: true,
+            }
         };
         send(&mut store, &[row(1, "2024-09-03", 5, None)]);
         assert_eq!(store.shard.command(hold(hourly("2024-09"))), Err(Reason::EffectiveTooEarly));

@@ -9,6 +9,7 @@ mod first_use;
 mod id_memory;
 mod id_store;
 pub mod ingest;
+pub(super) mod load;
 mod meter_history;
 pub mod producers;
 mod read_ahead;

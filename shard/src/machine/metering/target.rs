@@ -55,9 +55,20 @@ impl Target {
         catalogues: &Catalogues<'_>,
         definition: &Definition<'_>,
     ) -> Result<Target, Refusal> {
+        let member = live.data.series.member_of(&live.series_index, definition.account);
+        let member = member.ok_or_else(|| unknown_account(definition.account, live.data.slot))?;
+        Target::of_member(live, catalogues, member, definition)
+    }
+
+    /// The same for an account that has been looked up.
+    #[inline]
+    pub fn of_member(
+        live: &mut LiveSlot,
+        catalogues: &Catalogues<'_>,
+        member: u32,
+        definition: &Definition<'_>,
+    ) -> Result<Target, Refusal> {
         let LiveSlot { data, series_index: index, .. } = live;
-        let member = data.series.member_of(index, definition.account);
-        let member = member.ok_or_else(|| unknown_account(definition.account, data.slot))?;
         let root = data.series.members[member as usize].root;
         let catalogue = data.roots[root].catalogue();
 

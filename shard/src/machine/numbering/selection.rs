@@ -51,12 +51,17 @@ pub(in crate::machine) struct NumberRules<'a> {
 }
 
 impl<'a> NumberRules<'a> {
-    /// The needs of one customer's close or bill run. There are none if it is no longer in progress.
+    /// The needs of one customer's close or bill run. There are none if it is no longer in progress, and shadow
+    /// bills have none.
     pub(super) fn needs_of_root(&self, data: &SlotData, root: &Root, billed: &BilledRoot) -> Vec<NumberNeed> {
         let started = root.exception().map(|row| &row.cycles).and_then(|cycles| match billed.run {
-            Some(index) => cycles.run.as_ref().filter(|run| run.index == index).map(|run| run.at),
-            None => cycles.find(billed.cycle).filter(|cut| cycles.closing() == Some(cut.cycle)).map(|cut| cut.at),
+            Some(index) => cycles.run.as_ref().filter(|run| run.index == index).map(|run| (run.at, &run.inputs)),
+            None => cycles
+                .find(billed.cycle)
+                .filter(|cut| cycles.closing() == Some(cut.cycle))
+                .map(|cut| (cut.at, &*cut.inputs)),
         });
+        let started = started.filter(|(_, inputs)| !inputs.is_shadow).map(|(at, _)| at);
         let Some(series) = started.and_then(|at| self.series(data, root, at)) else { return Vec::new() };
         billed.payables.iter().enumerate().filter_map(|(at, payable)| series.need(at, billed.cycle, *payable)).collect()
     }
@@ -78,10 +83,11 @@ impl<'a> NumberRules<'a> {
             let version = differs_by_customer.then(|| self.version(data, root, cut.at.cycle())).flatten();
             let series = by_catalogue.entry((root.catalogue(), version.map(|own| own.version)));
             let Some(series) = series.or_insert_with(|| self.series(data, root, cut.at)) else { continue };
-            if bill.body.is_some() {
+            if bill.body.is_some() && !cut.is_shadow {
                 closes.extend(series.need(position, plain.until, bill.payable));
             }
-            if let Some(correction) = bill.correction().filter(|own| own.body.is_some() && plain.late_due() > 0) {
+            let correction = bill.correction().filter(|own| own.body.is_some() && !own.inputs.is_shadow);
+            if let Some(correction) = correction.filter(|_| plain.late_due() > 0) {
                 corrections.extend(series.need(position, plain.until.previous(), correction.payable));
             }
         }

@@ -68,6 +68,7 @@ pub struct ListedBill<'a> {
     pub currency: Currency,
     pub issued_at: Timestamp,
     pub body_hash: Hash,
+    pub is_shadow: bool,
     /// Where a page has it.
     payable: Option<Money>,
     /// Where the body is not stored.
@@ -118,7 +119,7 @@ impl<'a> IssuedMonth<'a> {
         };
 
         let (page, row) = (place.0, place.0.row(place.1).ok()?);
-        let mut bills = Vec::new();
+        let (mut bills, is_shadow) = (Vec::new(), page.is_shadow(&row));
         if let Some(body_hash) = row.body {
             bills.push(ListedBill {
                 payer: root.name().clone(),
@@ -128,13 +129,17 @@ impl<'a> IssuedMonth<'a> {
                 currency: page.currency_of(&row).ok()?,
                 issued_at: Timestamp(page.issued_at),
                 body_hash,
+                is_shadow,
                 payable: Some(row.payable),
                 row: row.archive.is_none().then_some(place),
             });
         }
         if let Some(own) = correction.filter(|own| !own.body.is_empty()) {
             let (bill, payable) = (own.bill(root.name().clone()).ok()?, Unpacker(&own.payable).signed().ok()?);
-            bills.push(ListedBill { payable: Some(Money(payable)), ..ListedBill::of(&bill, Kind::Correction) });
+            bills.push(ListedBill {
+                payable: Some(Money(payable)),
+                ..ListedBill::of(&bill, Kind::Correction, is_shadow)
+            });
         }
         Some(bills)
     }
@@ -192,16 +197,28 @@ impl<'a> IssuedMonth<'a> {
 }
 
 impl<'a> ListedBill<'a> {
-    fn of(bill: &IssuedBill, kind: Kind) -> ListedBill<'a> {
+    fn of(bill: &IssuedBill, kind: Kind, is_shadow: bool) -> ListedBill<'a> {
         let IssuedBill { number, currency, issued_at, body_hash, .. } = *bill;
         let (payer, invoice_number) = (bill.payer.clone(), bill.invoice_number.clone());
-        ListedBill { payer, number, invoice_number, kind, currency, issued_at, body_hash, payable: None, row: None }
+        ListedBill {
+            payer,
+            number,
+            invoice_number,
+            kind,
+            currency,
+            issued_at,
+            body_hash,
+            is_shadow,
+            payable: None,
+            row: None,
+        }
     }
 }
 
 fn listed<'a>(cycles: &Cycles, cycle: CycleId) -> Vec<ListedBill<'a>> {
     let bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle));
-    bills.map(|(run, bill)| ListedBill::of(bill, bill.kind(run))).collect()
+    let is_shadow = cycles.is_shadow(cycle) == Some(true);
+    bills.map(|(run, bill)| ListedBill::of(bill, bill.kind(run), is_shadow)).collect()
 }
 
 impl PlainWriters {

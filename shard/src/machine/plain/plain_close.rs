@@ -87,14 +87,15 @@ impl State {
 
         // Customers on the same catalogue version share what the cut fixes.
         live.thaw();
-        let mut cuts: BTreeMap<Hash, Arc<PlainCut>> = BTreeMap::new();
+        let mut cuts: BTreeMap<(Hash, bool), Arc<PlainCut>> = BTreeMap::new();
         for number in due {
             live.data.roots.change_plain(number, |plain| {
                 let versions = self.catalogues.get(&plain.profile.catalogue).expect("a customer's catalogue is in use");
                 let version = governing(versions, &plain.name, cycle).unwrap_or(&versions[0]);
                 let (catalogue_version, catalogue_hash) = (version.version, version.hash);
-                let new = || Arc::new(PlainCut { index, at, machine, catalogue_version, catalogue_hash });
-                plain.set_cut(cuts.entry(catalogue_hash).or_insert_with(new).clone());
+                let is_shadow = plain.starts_in_shadow(|| self.compiled.get(&catalogue_hash).cloned());
+                let new = || Arc::new(PlainCut { index, at, machine, catalogue_version, catalogue_hash, is_shadow });
+                plain.set_cut(cuts.entry((catalogue_hash, is_shadow)).or_insert_with(new).clone());
                 live.opens[number as usize] = plain.open().ordinal();
             });
         }

@@ -93,7 +93,15 @@ impl Forecaster<'_> {
                 let version = governing(versions, &plain.name, plain.until)?;
                 let (at, machine) = (self.view.stamp, self.view.machine);
                 let (catalogue_version, catalogue_hash) = (version.version, version.hash);
-                plain.set_cut(Arc::new(PlainCut { index: 0, at, machine, catalogue_version, catalogue_hash }));
+                let is_shadow = plain.starts_in_shadow(|| self.blobs.catalogue(&catalogue_hash));
+                plain.set_cut(Arc::new(PlainCut {
+                    index: 0,
+                    at,
+                    machine,
+                    catalogue_version,
+                    catalogue_hash,
+                    is_shadow,
+                }));
             }
 
             // Only late usage that is corrected with the last of these closes is followed here.

@@ -85,6 +85,8 @@ impl<'a> Issuer<'a> {
         let mut after = PlainRoot { name, profile, extras, until: before.until.next(), cut: None, ..before };
         if let Some(body) = bill.body {
             add_to_chain(&mut after, (body, currency), now);
+        }
+        if bill.body.is_some() && before.cut.as_ref().is_some_and(|cut| !cut.is_shadow) {
             let (root, payable, reverses) =
                 (number, bill.payable, given_back(self.cycle, bill.postings(), &after.name));
             let payment_days = before.payment_days().unwrap_or(payment_days);

@@ -228,6 +228,10 @@ impl PlainPage {
         Ok(PlainRow { root, body, payable, archive, is_general, details, counters: row })
     }
 
+    pub(in crate::machine) fn is_shadow(&self, row: &PlainRow<'_>) -> bool {
+        row.root.cut.and_then(|at| self.terms.cuts.get(at)).is_some_and(|cut| cut.is_shadow)
+    }
+
     /// The currency of a row's bill.
     pub(in crate::machine) fn currency_of(&self, row: &PlainRow<'_>) -> Result<Currency, Refusal> {
         let of_cut = row.root.cut.and_then(|at| self.currencies.get(at)).map_or("", String::as_str);

@@ -66,13 +66,14 @@ impl RootRow {
 
     /// The same customer as a plain one, once all its cycles are stored.
     fn to_plain(&self, profiles: &mut Profiles) -> PlainRoot {
-        let Hierarchy { root, catalogue, first, close, grace, .. } = &*self.hierarchy;
+        let Hierarchy { root, catalogue, first, close, grace, wave, .. } = &*self.hierarchy;
         let version = self.contracts.first().filter(|own| own.effective == *first && own.version == STANDARD_VERSION);
         let standard =
             version.and_then(|own| Some((StandardContract::of_filled(&own.document, root, *first)?, own.stages)));
         let (shared, day) = standard.as_ref().map_or((0, 1), |((_, day), _)| (1, *day));
         let stages = standard.as_ref().map_or(0, |(_, stages)| *stages);
-        let profile = profiles.share(catalogue.clone(), (*close, *grace), standard.map(|((own, _), _)| own), stages);
+        let terms = (*close, *grace, wave.clone());
+        let profile = profiles.share(catalogue.clone(), terms, standard.map(|((own, _), _)| own), stages);
         let chain = self.cycles.chains.get(root).cloned().unwrap_or_default();
         let mut plain = PlainRoot {
             name: root.clone(),

@@ -13,12 +13,13 @@ use super::plain_extras::{OwnDocuments, PlainExtras, unpack_carried};
 use crate::account::document::{Close, Grace};
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName};
+use crate::base::id::{AccountId, CatalogueName, WaveName};
 use crate::base::residence::Residence;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::standard::StandardContract;
-use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow};
+use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow, starts_in_shadow};
+use crate::pricing::catalogue::Catalogue;
 
 /// From this machine version on, the general fold closes plain customers, and they can have [`PlainExtras`].
 pub const GENERAL_MACHINE: u32 = 2;
@@ -37,6 +38,7 @@ pub struct Profile {
     pub contract: Option<StandardContract>,
     /// As [`ContractVersion::stages`]; 0 without a contract.
     pub stages: u32,
+    pub wave: Option<WaveName>,
 }
 
 /// The profiles in use, so that each is in memory once.
@@ -47,16 +49,16 @@ impl Profiles {
     pub fn share(
         &mut self,
         catalogue: CatalogueName,
-        (close, grace): (Close, Grace),
+        (close, grace, wave): (Close, Grace, Option<WaveName>),
         contract: Option<StandardContract>,
         stages: u32,
     ) -> Arc<Profile> {
         let text = contract.as_ref().map_or("", StandardContract::text);
-        let hash = profile_hash(&catalogue, (close, grace), text.as_bytes(), stages);
+        let hash = profile_hash(&catalogue, (close, grace, wave.as_ref()), text.as_bytes(), stages);
         if !self.0.contains_key(&hash) && self.0.len().is_power_of_two() {
             self.0.retain(|_, known| Arc::strong_count(known) > 1);
         }
-        let new = || Arc::new(Profile { hash, catalogue, close, grace, contract, stages });
+        let new = || Arc::new(Profile { hash, catalogue, close, grace, contract, stages, wave });
         self.0.entry(hash).or_insert_with(new).clone()
     }
 
@@ -68,11 +70,12 @@ impl Profiles {
 /// `contract` is the canonical form, and empty for none.
 pub(in crate::machine) fn profile_hash(
     catalogue: &CatalogueName,
-    terms: (Close, Grace),
+    terms: (Close, Grace, Option<&WaveName>),
     contract: &[u8],
     stages: u32,
 ) -> Hash {
-    let head = format!("{catalogue}\n{}\n{}\n{stages}\n", terms.0 == Close::Manual, terms.1.hours);
+    let wave = terms.2.map_or_else(String::new, |wave| format!(" {wave}"));
+    let head = format!("{catalogue}\n{}\n{}\n{stages}{wave}\n", terms.0 == Close::Manual, terms.1.hours);
     *blake3::Hasher::new().update(head.as_bytes()).update(contract).finalize().as_bytes()
 }
 
@@ -84,13 +87,15 @@ pub struct PlainCut {
     pub machine: u32,
     pub catalogue_version: u64,
     pub catalogue_hash: Hash,
+    /// As [`Inputs::is_shadow`].
+    pub is_shadow: bool,
 }
 
 impl PlainCut {
     /// The versions of a customer with that version and hash of a contract.
     pub(super) fn inputs(&self, contract: Option<(u32, Hash)>, residence: Residence) -> Inputs {
-        let PlainCut { catalogue_version, catalogue_hash, machine, .. } = *self;
-        Inputs { catalogue_version, catalogue_hash, contract, residence, machine }
+        let PlainCut { catalogue_version, catalogue_hash, machine, is_shadow, .. } = *self;
+        Inputs { catalogue_version, catalogue_hash, contract, residence, machine, is_shadow }
     }
 }
 
@@ -130,9 +135,21 @@ impl PlainRoot {
     }
 
     pub fn hierarchy(&self) -> Hierarchy {
-        let Profile { catalogue, close, grace, .. } = &*self.profile;
-        let single = || Hierarchy::single(&self.name, catalogue, self.first, *close, *grace);
+        let Profile { catalogue, close, grace, wave, .. } = &*self.profile;
+        let single = || Hierarchy::single(&self.name, catalogue, self.first, *close, *grace).in_wave(wave.clone());
         self.own_hierarchy().map_or_else(single, |own| Hierarchy::clone(own))
+    }
+
+    pub fn wave(&self) -> Option<&WaveName> {
+        self.own_hierarchy().map_or(&self.profile.wave, |own| &own.wave).as_ref()
+    }
+
+    /// Whether its next close gives a shadow bill under a catalogue version.
+    pub(super) fn starts_in_shadow(&self, catalogue: impl FnOnce() -> Option<Arc<Catalogue>>) -> bool {
+        match self.own_hierarchy() {
+            Some(own) => starts_in_shadow(own, self.until, catalogue),
+            None => self.profile.wave.is_some() && catalogue().is_none_or(|own| own.is_shadow(self.wave())),
+        }
     }
 
     pub fn documents(&self) -> Option<&OwnDocuments> {

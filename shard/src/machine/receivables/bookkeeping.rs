@@ -30,7 +30,9 @@ use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::history::{emit, payments_page};
-use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, SlotData, State, governing, unknown_root};
+use crate::machine::state::{
+    Blobs, CatalogueVersion, ContractVersion, MACHINE_VERSION, RootRow, SlotData, State, governing, unknown_root,
+};
 use crate::pricing::catalogue::Catalogue;
 
 /// Payers of one look, which takes about a millisecond.
@@ -156,9 +158,13 @@ impl Bookkeeper<'_> {
         self.commit(data, key, session.finish());
     }
 
-    /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print.
+    /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print. Shadow
+    /// bills leave no trace here.
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
         let NewBills { root, cycle, inputs, bills } = new;
+        if inputs.is_shadow {
+            return;
+        }
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
         // The credit notes of a void are booked together with the new bill, or their money would settle other bills.
         let mut void: Option<(PayerKey, Vec<BookedBill>)> = None;
@@ -326,13 +332,8 @@ impl Bookkeeper<'_> {
             );
             return Err(Refusal::new(Reason::NotFound, detail));
         }
-        if let PayerAction::Buy(own) = action
-            && root.row().contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) != own.replaces
-        {
-            return Err(Refusal::new(
-                Reason::VersionConflict,
-                "the contract has changed since this purchase was priced; send the subscription change again",
-            ));
+        if let PayerAction::Buy(own) = action {
+            self.check_purchase(&root.row(), &own.replaces)?;
         }
 
         let catalogue = self.own_catalogue(data, key.0);
@@ -340,6 +341,20 @@ impl Bookkeeper<'_> {
         session.act(action)?;
         *paid = session.take_paid_purchase(root.calendar()).map(|paid| (key.clone(), paid));
         Ok(self.commit(data, key, session.finish()))
+    }
+
+    /// A purchase that is paid first needs the contract that it was priced under, and a real bill to pay.
+    fn check_purchase(&self, row: &RootRow, replaces: &Hash) -> Result<(), Refusal> {
+        if row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) != *replaces {
+            let detail = "the contract has changed since this purchase was priced; send the subscription change again";
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        let cycle = row.cycles.open.max(row.hierarchy.calendar.cycle_at(self.now));
+        if row.inputs_at(cycle, (self.catalogues, &|hash| self.blobs.catalogue(hash)), MACHINE_VERSION).is_shadow {
+            let detail = "a customer in shadow is never charged; make the change without waiting for its payment";
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        Ok(())
     }
 
     fn watch(&self, data: &mut SlotData, root: u32, name: &str, rule: Option<&WatchRule>) -> Result<bool, Refusal> {

@@ -6,5 +6,7 @@ mod plain_test;
 mod profiles_test;
 mod return_test;
 mod shared_terms_test;
+mod takeover_test;
 mod test_node;
 mod v1_test;
+mod waves_test;

@@ -72,6 +72,11 @@ pub fn prices(effective: &str, rate: &str) -> Catalogue {
 
 /// The same with shared contracts and tax rates.
 pub fn prices_with(effective: &str, rate: &str, shared: serde_json::Value) -> Catalogue {
+    prices_changed(effective, rate, |document| document["shared"] = shared)
+}
+
+/// The same with any change to its document.
+pub fn prices_changed(effective: &str, rate: &str, change: impl FnOnce(&mut serde_json::Value)) -> Catalogue {
     let mut meters = [
         json!({"bucket": "day", "scale": 0}),
         json!({"aggregation": "maximum", "bucket": "hour", "scale": 0}),
@@ -98,7 +103,6 @@ pub fn prices_with(effective: &str, rate: &str, shared: serde_json::Value) -> Ca
 
     let mut document = document(effective, rate, &[]);
     document["meters"].as_array_mut().unwrap().extend(meters);
-    document["shared"] = shared;
     document["skus"] = skus.into();
     document["prices"] = json!([
         {"id": "p", "model": "graduated", "free_units": "10", "tiers": tiers},
@@ -107,6 +111,7 @@ pub fn prices_with(effective: &str, rate: &str, shared: serde_json::Value) -> Ca
     document["plans"] = [("basic", "100", "60"), ("pro", "160", "150")].map(plan).into();
     document["terms"] = json!([{"name": "t", "steps": [{"id": "late", "after": "3d"}, {"id": "off", "after": "20d"}]}]);
     document["fees"] = json!([{"id": "plan", "amount": "30", "period": "month"}]);
+    change(&mut document);
     Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap_or_else(|problems| panic!("{problems:#?}"))
 }
 

@@ -14,7 +14,7 @@ use crate::files::tree::{Kind, Node};
 
 /// The end of every message about data of that release.
 pub const SEE_UPGRADE_PAGE: &str =
-    "nothing was changed. Keep the data, and see 'Release db8d293' in docs/operate/upgrade.md for the migration steps";
+    "nothing was changed. Use 'reckoner convert', as described under 'Release db8d293' in docs/operate/upgrade.md";
 
 /// Old command paths with their current ones, of the same length.
 const COMMANDS: [(&[&str], &[&str]); 3] = [

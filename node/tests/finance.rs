@@ -1,18 +1,10 @@
 //! Runs the tests of `tests/finance` against this build: Stripe, email, bank files and the receivables reports.
 
-use std::process::Command;
+#[path = "python/unittest.rs"]
+mod unittest;
 
 fn run(module: &str) {
-    let output = Command::new("python3")
-        .args(["-B", "-m", "unittest", "discover", "--verbose", "--pattern", &format!("{module}.py")])
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/finance"))
-        .env("RECKONER_BINARY", env!("CARGO_BIN_EXE_reckoner"))
-        .env("PYTHONPATH", "../compatibility")
-        .output()
-        .expect("these tests need python3, version 3.11 or later");
-    let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{report}");
-    report.lines().filter(|line| line.contains("skipped '")).for_each(|line| eprintln!("{line}"));
+    unittest::run("finance", module);
 }
 
 #[test]

@@ -212,6 +212,8 @@ class Scenario:
             "customers show umbrella",
             "customers delete umbrella",
             "payments reconcile",
+            "cluster describe",
+            "accounts export --customer acme --out moved",
         ]:
             self.step(line, (0, 2, 3))
         quickstart = ROOT / "examples/quickstart"

@@ -55,6 +55,21 @@ pub async fn found(client: &Client, shards: u32) -> Result<InitReply, Error> {
     }
 }
 
+/// Whether the first endpoint waits for a cluster to be founded, and no other endpoint has one.
+pub async fn awaits_founding(client: &Client) -> bool {
+    let begun = Instant::now();
+    loop {
+        let seen = join_all(client.routes().seeds().iter().map(|endpoint| look(client, endpoint))).await;
+        if seen.contains(&AddressProbe::Node) || begun.elapsed() >= START_PATIENCE {
+            return false;
+        }
+        if seen.first() == Some(&AddressProbe::NoCluster) {
+            return true;
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+}
+
 /// The first endpoint at which a node is seen now.
 pub async fn answering(client: &Client) -> &str {
     for endpoint in client.routes().seeds() {

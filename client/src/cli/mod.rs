@@ -36,6 +36,7 @@ mod admin;
 mod customers;
 mod invoicing;
 mod metering;
+mod migration;
 mod receivables;
 
 pub use admin::{access, backup, checks, cluster, nodes, shards};
@@ -155,8 +156,13 @@ impl Globals {
 pub enum Command {
     /// Validate catalogues, plans, hierarchies and contracts offline
     Validate(documents::Files),
-    /// Apply catalogues, plans, hierarchies and contracts to the cluster
+    /// `apply` without further options, for programs that build a command themselves.
+    #[command(skip)]
     Apply(documents::Files),
+    /// Apply catalogues, plans, hierarchies and contracts to the cluster. With a Partition document, also initialize
+    /// the cluster and create its tokens, webhook endpoints and imported customers
+    #[command(name = "apply")]
+    ApplyFiles(customers::partition::ApplyArguments),
     /// Show what applying files would change in the cluster. Exits with 2 if there are differences
     Diff(documents::Files),
     /// Print the JSON Schema for a kind of document
@@ -241,6 +247,12 @@ pub enum Command {
     /// Compute bills from local catalogue, hierarchy and contract files without issuing them, using the same rating
     /// logic as the cluster. The usage comes from a file or from a real billing cycle
     Simulate(simulate::Simulate),
+    /// Compare another system's bill with Reckoner's, and give each row a cause. Exits with 2 if there are findings
+    Compare(Box<migration::compare::CompareArguments>),
+    /// Compare two outputs of 'cluster describe'. Exits with 2 if they differ
+    Parity(migration::parity::ParityArguments),
+    /// Load a backup or data directory of release db8d293 into a new cluster, and keep its bills as originals
+    Convert(migration::convert::ConvertArguments),
 }
 
 /// Parses the process's arguments. A mistake is told and becomes exit code 64; help and version become 0.
@@ -276,6 +288,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
     let result = match command {
         Command::Validate(files) => documents::validate(&files, &out),
         Command::Apply(files) => documents::apply(&files, globals, &out).await,
+        Command::ApplyFiles(arguments) => customers::partition::apply(&arguments, globals, &out).await,
         Command::Diff(files) => diff::run(&files, globals, &out).await,
         Command::Schema(arguments) => schema::run(&arguments, &out),
         Command::Usage(command) => usage::run(command, globals, &out).await,
@@ -306,6 +319,9 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Env => access::env(globals, &out).await,
         Command::Console => access::console(globals, &out).await,
         Command::Simulate(arguments) => simulate::run(&arguments, globals, &out).await,
+        Command::Compare(arguments) => migration::compare::run(&arguments, globals, &out).await,
+        Command::Parity(arguments) => migration::parity::run(&arguments, &out),
+        Command::Convert(arguments) => migration::convert::run(&arguments, globals, &out).await,
     };
     result.unwrap_or_else(|error| {
         out.error(&error);

@@ -2,7 +2,7 @@
 //! [`run::export`] is the place to begin; [`event_journal::journal`] books the events of some days, payments too.
 
 pub mod by_slot;
-mod charges;
+pub(crate) mod charges;
 mod commitments;
 pub mod dataset;
 pub mod event_journal;

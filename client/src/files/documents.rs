@@ -23,6 +23,7 @@ use reckoner_shard::pricing::shared_terms::{SharedKind, SharedTerms};
 use super::clauses::{read_contract, read_with_list};
 use super::finding::{Finding, Source};
 use super::input::{Input, STANDARD_INPUT};
+use super::partition::{self, PartitionDocument, is_partition};
 use super::shared_terms::read_shared;
 use super::tree::{Kind, Node, parse};
 use super::typed::read;
@@ -226,6 +227,10 @@ fn parse_documents(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
 
 /// Reads all documents of a file; what cannot be read is among the findings.
 pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) {
+    read_documents(source, |_| true)
+}
+
+fn read_documents(source: &Arc<Source>, is_wanted: fn(&Node) -> bool) -> (Vec<SourceDocument>, Vec<Finding>) {
     let nodes = match parse_documents(source) {
         Ok(nodes) => nodes,
         Err(finding) => return (Vec::new(), vec![finding]),
@@ -238,7 +243,7 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) 
         );
     }
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
-    for node in nodes {
+    for node in nodes.into_iter().filter(is_wanted) {
         match read_node(source, &node) {
             Ok(document) => placed.push(SourceDocument { document, source: source.clone(), node, plans: Vec::new() }),
             Err(finding) => findings.push(finding),
@@ -318,10 +323,14 @@ fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
         Some("Plan") => read(source, node).map(|document| Document::Plan(Box::new(document))),
         Some("SharedContract" | "TaxRates") => read_shared(source, node).map(|own| Document::Shared(Box::new(own))),
         Some("Contract") => read_contract(source, node).map(|document| Document::Contract(Box::new(document))),
+        Some(partition::KIND) => {
+            Err(Finding::error(source, Some(node.start()), "a Partition cannot be sent to a node")
+                .with_help("apply it with 'reckoner apply'"))
+        }
         Some(other) => {
             let span = node.get("kind").map(|kind| kind.span.clone());
             Err(Finding::error(source, span, format!("unknown document kind '{other}'"))
-                .with_help("use Catalogue, Hierarchy, Contract, Plan, SharedContract or TaxRates"))
+                .with_help("use Catalogue, Hierarchy, Contract, Plan, SharedContract, TaxRates or Partition"))
         }
         None => Err(Finding::error(source, Some(node.start()), "the document has no 'kind' field")
             .with_help("add 'kind: Catalogue', 'kind: Hierarchy' or 'kind: Contract'")),
@@ -331,9 +340,29 @@ fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
 /// Reads files and checks what was read: each document by itself, and a contract against the catalogue of its hierarchy
 /// where both are among the files.
 pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding>), Error> {
+    read_folder(files).map(|folder| (folder.documents, folder.findings))
+}
+
+/// The content of some files.
+pub(crate) struct Folder {
+    pub documents: Vec<SourceDocument>,
+    pub partition: Option<PartitionDocument>,
+    pub findings: Vec<Finding>,
+}
+
+/// [`read_files`], which also returns the partition.
+pub(crate) fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
+    let sources = files.iter().map(|file| load(file)).collect::<Result<Vec<_>, _>>()?;
+    let partition = match partition::find(&sources) {
+        Ok(partition) => partition,
+        Err(finding) => return Ok(Folder { documents: Vec::new(), partition: None, findings: vec![finding] }),
+    };
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
-    for file in files {
-        let (documents, wrong) = read_source(&load(file)?);
+    for (file, source) in files.iter().zip(&sources) {
+        if partition.as_ref().is_some_and(|own| own.has_templates_in(file)) {
+            continue;
+        }
+        let (documents, wrong) = read_documents(source, |node| !is_partition(node));
         placed.extend(documents);
         findings.extend(wrong);
     }
@@ -345,7 +374,17 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding
         placed.retain(|own| !takes_plans(own));
     }
     findings.extend(check(&placed));
-    Ok((placed, findings))
+    Ok(Folder { documents: placed, partition, findings })
+}
+
+/// Reads a YAML file that holds one list. A file without content is an empty list.
+pub(crate) fn read_list<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
+    let source = load(path)?;
+    let lists = parse(&source)
+        .and_then(|nodes| nodes.iter().map(|node| read::<Vec<T>>(&source, node)).collect::<Result<Vec<_>, _>>());
+    let lists = lists
+        .map_err(|finding| Error::invalid(format!("cannot read {}\n{}", source.name, finding.plain().trim_end())))?;
+    Ok(lists.into_iter().flatten().collect())
 }
 
 /// Puts each plan, shared contract and list of tax rates into the versions of its catalogue from the one of its month

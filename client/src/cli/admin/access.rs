@@ -1,5 +1,6 @@
 //! `token ...`, `audit ...`, and what hands credentials to other programs: `secret`, `authority`, `env`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -176,6 +177,30 @@ fn show_new(NewToken { text, token }: NewToken, out: &Out) {
         token.expires_at_ns.map_or("it never expires".to_owned(), |at| format!("it expires at {}", Timestamp(at)));
     out.say(&format!("token {} is shown only once; {end}", token.name));
     out.next("set RECKONER_TOKEN to this token in the client that will use it");
+}
+
+/// A grant in a form that can be compared: its lists are sorted, and empty fields are left out.
+pub(in crate::cli) fn comparable_grant(name: &str, grant: &Grant) -> Value {
+    let sorted = |list: &[String]| json!(list.iter().collect::<BTreeSet<_>>());
+    let fields = [
+        ("roles", sorted(&Vec::from_iter(grant.roles().map(role_name)))),
+        ("customers", sorted(&grant.customers)),
+        ("producers", sorted(&grant.producers)),
+        ("documents", sorted(&grant.documents)),
+        ("networks", sorted(&grant.networks)),
+        ("calls_per_second", json!(grant.calls_per_second)),
+        ("records_per_second", json!(grant.records_per_second)),
+    ];
+    let fields = fields.into_iter().filter(|(_, value)| *value != json!([]) && *value != json!(0));
+    Value::Object([("id", json!(name))].into_iter().chain(fields).map(|(key, value)| (key.to_owned(), value)).collect())
+}
+
+/// The grants of the tokens that have not expired, by name. A rotated token counts once.
+pub(in crate::cli) async fn valid_grants(client: &Client) -> Result<BTreeMap<String, Grant>, Error> {
+    let now = jiff::Timestamp::now().as_nanosecond();
+    let valid =
+        client.list_tokens().await?.into_iter().filter(|own| own.expires_at_ns.is_none_or(|at| i128::from(at) > now));
+    Ok(valid.map(|own| (own.name, own.grant.unwrap_or_default())).collect())
 }
 
 fn token_json(token: &Token) -> Value {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::backup::{self, BackupArguments};
 use super::nodes::{self, LeadersCommand, NodeRow, NodesCommand, node_row, node_table};
 use super::shards::{self, ShardRow, ShardsCommand, shard_row, shard_table};
+use crate::cli::migration::describe;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::error::Error;
@@ -47,6 +48,9 @@ pub enum ClusterCommand {
     Leaders(LeadersCommand),
     /// Back up the whole cluster, including bills, to a directory. Restore it as a new cluster with 'node restore'
     Backup(BackupArguments),
+    /// Print the version, settings, catalogues, token permissions and webhook types as JSON, for use with 'parity'. The
+    /// output contains no secrets and no customers
+    Describe,
 }
 
 /// Runs `cluster ...`.
@@ -58,6 +62,7 @@ pub async fn run(command: ClusterCommand, globals: &Globals, out: &Out) -> Resul
         ClusterCommand::Shards(command) => shards::run(command, globals, out).await,
         ClusterCommand::Leaders(LeadersCommand::Balance(mode)) => nodes::balance(&mode, globals, out).await,
         ClusterCommand::Backup(arguments) => backup::run(arguments, globals, out).await,
+        ClusterCommand::Describe => describe::run(globals, out).await,
     }
 }
 

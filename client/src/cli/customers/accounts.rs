@@ -10,6 +10,7 @@ use super::accounts_import;
 use super::accounts_move;
 use crate::cli::Exit;
 use crate::cli::Globals;
+use crate::cli::migration::{export, replay};
 use crate::cli::output::{Out, shell_word};
 use crate::client::Client;
 use crate::error::Error;
@@ -31,6 +32,11 @@ pub enum AccountsCommand {
     Move(accounts_move::MoveArguments),
     /// Add an account to a customer
     Add(accounts_add::AddArguments),
+    /// Write a customer's documents and all its closed cycles to a directory, to move it to another cluster
+    Export(export::CustomerExportArguments),
+    /// Rebuild an exported customer in this cluster by billing its closed cycles in shadow. Exits with 2 if its totals
+    /// or balances differ from the source's
+    Replay(replay::ReplayArguments),
 }
 
 /// Arguments of `accounts list`.
@@ -55,6 +61,8 @@ pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Resu
         AccountsCommand::Show(arguments) => show(&globals.connect().await?, &arguments.account, None, out).await,
         AccountsCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
         AccountsCommand::Add(arguments) => accounts_add::run(arguments, globals, out).await,
+        AccountsCommand::Export(arguments) => export::run(&arguments, globals, out).await,
+        AccountsCommand::Replay(arguments) => replay::run(&arguments, globals, out).await,
         AccountsCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
     }
 }
@@ -77,6 +85,8 @@ struct HierarchyRow {
     cycles: Vec<CycleRow>,
     #[serde(skip_serializing_if = "String::is_empty")]
     ends_on: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    wave: String,
 }
 
 #[derive(Serialize)]
@@ -119,6 +129,7 @@ fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
         customer: hierarchy.customer.clone(),
         name: hierarchy.name.clone(),
         ends_on: hierarchy.ends_on.clone(),
+        wave: hierarchy.wave.clone(),
         email: hierarchy.email.clone(),
         catalogue: hierarchy.catalogue.clone(),
         currency: hierarchy.currency.clone(),
@@ -205,6 +216,7 @@ pub(super) async fn list(
 
 fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
     let has_names = customers.iter().any(|row| !row.name.is_empty());
+    let has_waves = customers.iter().any(|row| !row.wave.is_empty());
     let rows = customers.into_iter().map(|row| {
         let end = (!row.ends_on.is_empty()).then(|| format!("end date {}", row.ends_on));
         let cycles =
@@ -219,10 +231,12 @@ fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
             row.contract.unwrap_or_default(),
             cycles.join(", "),
         ];
+        cells.extend(has_waves.then_some(row.wave));
         cells.extend(has_names.then_some(row.name));
         cells
     });
     let mut header = vec!["customer", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
+    header.extend(has_waves.then_some("wave"));
     header.extend(has_names.then_some("name"));
     out.table(&header, &[3, 4, 5], rows.collect());
 }

@@ -30,7 +30,7 @@ const REFUSED_MAX: usize = 10_000;
 #[command(mut_arg("zone", |zone| zone.hide(true)))]
 pub struct CustomerImportArguments {
     /// CSV, .xlsx, Parquet or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`,
-    /// `contract`, `catalogue` and the fields of a profile. Pass `-` to read standard input
+    /// `contract`, `catalogue`, `wave` and the fields of a profile. Pass `-` to read standard input
     pub file: PathBuf,
     /// Default catalogue for imported customers whose row does not name a catalogue
     #[arg(long, value_name = "NAME")]
@@ -54,10 +54,10 @@ pub struct CustomerImportArguments {
 
 /// What `accounts import -o json` prints.
 #[derive(Default, Serialize)]
-struct ImportReport {
-    created: usize,
+pub(super) struct ImportReport {
+    pub created: usize,
     same: usize,
-    refused: Vec<RefusedRow>,
+    pub refused: Vec<RefusedRow>,
 }
 
 /// A row that was not taken, and why.
@@ -71,6 +71,20 @@ pub struct RefusedRow {
 
 /// Runs `accounts import`.
 pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    import(arguments, globals, out, |report, file| match out.is_json() {
+        true => out.json(&report),
+        false => report.show(file, out),
+    })
+    .await
+}
+
+/// `show` gets the report and the file's name, even if the import breaks off.
+pub(super) async fn import(
+    arguments: &CustomerImportArguments,
+    globals: &Globals,
+    out: &Out,
+    show: impl FnOnce(ImportReport, &str),
+) -> Result<Exit, Error> {
     let sources = expand(&arguments.contracts)?.iter().map(|file| load(file)).collect::<Result<Vec<_>, _>>()?;
     if let Err(findings) = standard::read_all(&sources) {
         out.findings(&findings);
@@ -115,11 +129,12 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
 
     // What was done is told also where the import broke off.
     report.refused.sort_by_key(|row| row.line);
-    show(&report, &input.name, out);
-    if sent.is_err() || !report.refused.is_empty() {
+    let exit = if report.refused.is_empty() { Exit::Ok } else { Exit::Failed };
+    show(report, &input.name);
+    if sent.is_err() || exit == Exit::Failed {
         out.next("fix the reported problems and run the command again; no customer is created twice");
     }
-    sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
+    sent.map(|()| exit)
 }
 
 /// The lines for one request. It stops at half the size limit, which leaves room for the last row.
@@ -167,16 +182,15 @@ async fn send(
     Ok(())
 }
 
-fn show(report: &ImportReport, file: &str, out: &Out) {
-    if out.is_json() {
-        return out.json(report);
+impl ImportReport {
+    pub fn show(&self, file: &str, out: &Out) {
+        let ImportReport { created, same, refused } = self;
+        for RefusedRow { line, reason, detail, .. } in refused.iter().take(SHOWN_MAX) {
+            out.warn(&format!("{file}:{line}: {reason}: {detail}"));
+        }
+        if refused.len() > SHOWN_MAX {
+            out.warn(&format!("and {} more; use -o json to list them all", refused.len() - SHOWN_MAX));
+        }
+        out.line(&format!("{} created, {same} the same, {} refused", count(*created, "customer"), refused.len()));
     }
-    let ImportReport { created, same, refused } = report;
-    for RefusedRow { line, reason, detail, .. } in refused.iter().take(SHOWN_MAX) {
-        out.warn(&format!("{file}:{line}: {reason}: {detail}"));
-    }
-    if refused.len() > SHOWN_MAX {
-        out.warn(&format!("and {} more; use -o json to list them all", refused.len() - SHOWN_MAX));
-    }
-    out.line(&format!("{} created, {same} the same, {} refused", count(*created, "customer"), refused.len()));
 }

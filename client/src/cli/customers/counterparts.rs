@@ -37,7 +37,7 @@ pub(in crate::cli) async fn complete(
 }
 
 /// By the clock of this machine, which only chooses among cycles that the cluster checks.
-pub(super) fn this_month() -> CycleId {
+pub(in crate::cli) fn this_month() -> CycleId {
     Timestamp(i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or_default()).cycle()
 }
 

@@ -13,13 +13,15 @@ use serde_json::Value;
 
 use super::counterparts::{complete, found};
 use super::documents::Files;
+use super::partition_drift::{Drift, drop_superseded};
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::effect::with_grants;
 use crate::error::Error;
 use crate::files::compare::{Change, changes};
-use crate::files::documents::{Document, SourceDocument, expand, read_files};
+use crate::files::documents::{Document, Folder, SourceDocument, expand, read_folder};
+use crate::files::partition;
 use crate::proto;
 
 /// What `diff -o json` prints.
@@ -63,16 +65,24 @@ struct CurrentDocument {
 
 /// Runs `diff`. Exit 2 where something differs.
 pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (mut documents, findings) = read_files(&expand(&files.files)?)?;
+    let Folder { mut documents, partition, findings } = read_folder(&expand(&files.files)?)?;
     out.findings(&findings);
     if findings.iter().any(|finding| finding.is_error()) {
         return Err(Error::invalid("the files have errors; fix the errors above first"));
     }
     let client = globals.connect().await?;
+    if partition.is_some() {
+        drop_superseded(&mut documents);
+    }
     complete(&mut documents, &findings, &client, out).await?;
     let mut rows = Vec::with_capacity(documents.len());
     for placed in &documents {
         rows.push(row(placed, &documents, &client).await?);
+    }
+    if let Some(own) = partition {
+        let changes = Drift::of(&own, &client).await?.with_imports(&own, &client).await?.changes();
+        let state = if changes.is_empty() { State::Same } else { State::Differs };
+        rows.push(Row { kind: partition::KIND, name: own.name, file: own.file, state, against: None, changes });
     }
     let differs = rows.iter().any(|row| row.state != State::Same);
     let exit = if differs { Exit::Differences } else { Exit::Ok };
@@ -111,6 +121,16 @@ fn spoken_of(document: &HierarchyDocument, known: &[u8]) -> Vec<u8> {
     Hierarchy::create(&whole).document(None).canonical()
 }
 
+/// A document in the cluster's form: without defaults, and with the fields that it keeps by omitting them.
+fn as_stored(document: &HierarchyDocument, known: Option<&[u8]>) -> HierarchyDocument {
+    let mut own = Hierarchy::create(document).document(None);
+    if let Some(known) = known.and_then(|json| HierarchyDocument::from_json(json).ok()) {
+        own.wave = if document.wave.is_none() { known.wave } else { own.wave };
+        own.cycles.live_from = own.cycles.live_from.or(known.cycles.live_from);
+    }
+    own
+}
+
 /// Refuses a partial document as `apply` would. Where the files have its whole hierarchy too, that may come first.
 fn check_partial(document: &HierarchyDocument, known: Option<&[u8]>, all: &[SourceDocument]) -> Result<(), Refusal> {
     let is_whole = |other: &SourceDocument| matches!(&other.document, Document::Hierarchy(own) if own.root == document.root && !own.partial);
@@ -119,6 +139,15 @@ fn check_partial(document: &HierarchyDocument, known: Option<&[u8]>, all: &[Sour
     }
     let known = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?);
     known.map_or(Ok(()), |known| Hierarchy::create(&known).excerpt(document).map(drop))
+}
+
+/// Whether the cluster already has a document.
+pub(super) async fn is_applied(
+    placed: &SourceDocument,
+    all: &[SourceDocument],
+    client: &Client,
+) -> Result<bool, Error> {
+    Ok(row(placed, all, client).await?.state == State::Same)
 }
 
 async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -> Result<Row, Error> {
@@ -131,9 +160,11 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
             let reply = found(client.documents(&document.root, None).await)?;
             let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
             check_partial(document, known.as_deref(), all)?;
-            let known = known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?;
-            // In the same form as the cluster's: what goes without saying left out.
-            (known, serde_json::to_value(Hierarchy::create(document).document(None)))
+            let own = as_stored(document, known.as_deref());
+            (
+                known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?,
+                serde_json::to_value(own),
+            )
         }
         Document::Contract(document) => {
             let reply = found(client.documents(&document.root, None).await)?;

@@ -14,9 +14,10 @@ use crate::cli::output::{Out, count, shell_word};
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::documents::{
-    Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_files, stray_contracts,
+    Document, Folder, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_folder, stray_contracts,
 };
 use crate::files::finding::{Finding, FindingRow};
+use crate::files::partition;
 use crate::proto;
 
 /// How long one question for a job's progress may wait at the server.
@@ -54,7 +55,7 @@ impl DocumentRow {
 
 /// `validate`: exit 1 where something would be refused.
 pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
-    let (documents, mut findings) = read_files(&expand(&files.files)?)?;
+    let Folder { documents, partition, mut findings } = read_folder(&expand(&files.files)?)?;
     let errors = findings.iter().filter(|finding| finding.is_error()).count();
     if errors == 0 {
         findings.extend(stray_contracts(&documents));
@@ -66,20 +67,18 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
             alone.document.title()
         ));
     }
-    let documents: Vec<SourceDocument> =
-        documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans)).cloned().collect();
+    let documents = documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans));
+    let partition = partition.map(|own| DocumentRow { kind: partition::KIND, name: own.name, file: own.file });
+    let documents: Vec<DocumentRow> = documents.map(DocumentRow::of).chain(partition).collect();
     if out.is_json() {
         out.json(&ValidateReport {
             valid: errors == 0,
-            documents: documents.iter().map(DocumentRow::of).collect(),
+            documents,
             findings: findings.iter().map(Finding::row).collect(),
         });
     } else {
         out.findings(&findings);
-        let rows = documents.iter().map(|placed| {
-            let row = DocumentRow::of(placed);
-            vec![row.kind.to_owned(), row.name, row.file]
-        });
+        let rows = documents.iter().map(|row| vec![row.kind.to_owned(), row.name.clone(), row.file.clone()]);
         if !documents.is_empty() {
             out.table(&["kind", "name", "file"], &[], rows.collect());
         }
@@ -115,18 +114,32 @@ struct StepRow {
 
 /// `apply`: checks here first, then applies catalogues, hierarchies, contracts in this order, and waits for the job.
 pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (mut documents, findings) = read_files(&expand(&files.files)?)?;
-    out.findings(&findings);
-    let errors = findings.iter().filter(|finding| finding.is_error()).count();
-    if errors > 0 {
-        return Err(Error::invalid(format!("{} in the files above; nothing was applied", count(errors, "error"))));
+    apply_documents(read_valid(files, out)?, globals, out).await
+}
+
+/// Reads the files that are to be applied, and shows their findings.
+pub(super) fn read_valid(files: &Files, out: &Out) -> Result<Folder, Error> {
+    let folder = read_folder(&expand(&files.files)?)?;
+    out.findings(&folder.findings);
+    match folder.findings.iter().filter(|finding| finding.is_error()).count() {
+        0 => Ok(folder),
+        errors => Err(Error::invalid(format!("{} in the files above; nothing was applied", count(errors, "error")))),
     }
-    counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
-    documents.sort_by_key(|placed| match placed.document {
+}
+
+/// A document may refer to those of a lower rank.
+pub(super) fn rank_of(document: &Document) -> u8 {
+    match document {
         Document::Catalogue(_) | Document::Plan(_) | Document::Shared(_) => 0,
         Document::Hierarchy(_) => 1,
         Document::Contract(_) => 2,
-    });
+    }
+}
+
+pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let Folder { mut documents, findings, .. } = folder;
+    counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
+    documents.sort_by_key(|placed| rank_of(&placed.document));
     let applied = submit(&documents, globals).await?;
     applied.show(out);
     Ok(applied.ended(globals, out))
@@ -202,6 +215,10 @@ impl ApplyReport {
         let mut rows: Vec<Vec<String>> = rows.collect();
         rows.dedup();
         out.table(&["step", "state", "detail"], &[], rows);
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.state == "done"
     }
 
     /// How it ended, and what to do next.

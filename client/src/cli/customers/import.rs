@@ -17,7 +17,7 @@ use crate::files::documents::{Document, expand, load, read_source};
 use crate::files::finding::Source;
 use crate::files::import::build::{ImportOptions, ImportedCatalogue, build};
 use crate::files::import::item::{Note, Origin, Pick, Treatment};
-use crate::files::import::{aws, azure, litellm, oci};
+use crate::files::import::{aws, azure, bill, litellm, oci};
 
 /// Notes that are shown to people; all of them are in the JSON.
 const NOTES_SHOWN: usize = 50;
@@ -33,6 +33,10 @@ pub enum Provider {
     Oci,
     /// LiteLLM's model price list, model_prices_and_context_window.json
     Litellm,
+    /// A bill as an AWS Cost and Usage Report, version 1 or 2.0. Its rates become draft prices
+    Cur,
+    /// A bill in FOCUS. Its list prices become draft prices
+    Focus,
 }
 
 /// Arguments of `catalogue import`.
@@ -94,6 +98,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
         Provider::Azure => azure::read_lists(&arguments.files, &pick)?,
         Provider::Oci => oci::read_lists(&arguments.files, &pick)?,
         Provider::Litellm => litellm::read_lists(&arguments.files, &pick)?,
+        Provider::Cur | Provider::Focus => bill::read_bills(&arguments.files, &pick)?,
     };
 
     // The new catalogue builds on its previous version, from a file or from the cluster.

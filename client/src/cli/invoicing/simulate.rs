@@ -1,20 +1,17 @@
 //! `simulate`: bills from files alone, by the function that computes them in the cluster. No server is asked, unless
 //! the usage is what a cycle really counted, which `against` fetches.
 
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{SimulateError, Simulation, simulate};
-use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
@@ -25,16 +22,14 @@ use super::bills::BillRow;
 use super::printed::read_billed;
 use crate::cli::Exit;
 use crate::cli::Globals;
-use crate::cli::metering::problems::{Problem, Problems, UNREADABLE};
+use crate::cli::metering::problems::{Problem, Problems};
+use crate::cli::metering::usage_file::UsageFile;
 use crate::cli::output::Out;
 use crate::error::Error;
 use crate::files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
 use crate::files::input::{OpenInput, STANDARD_INPUT};
 use crate::files::rows::options::ReadOptions;
-use crate::files::usage::{Format, Row, UsageReader};
-use crate::files::written::{RecordTexts, RecordView};
-use crate::intake::ignored_columns::forgotten_attribute;
-use crate::intake::text_value::is_unique;
+use crate::files::usage::Format;
 
 /// Arguments of `simulate`.
 #[derive(Args, Clone, Debug)]
@@ -188,7 +183,6 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
     Ok(exit)
 }
 
-/// The records of a usage file and their lines. Lines that are no records go to `refused`.
 fn read_usage(
     path: &Path,
     arguments: &Simulate,
@@ -197,38 +191,10 @@ fn read_usage(
     out: &Out,
 ) -> Result<(Vec<u64>, Vec<UsageRecord>), Error> {
     let input = OpenInput::new(path)?.read_table(&arguments.read.table)?;
-    input.notes.iter().for_each(|note| out.warn(note));
-    let mut reader = UsageReader::with_options(&input, arguments.format, &arguments.read)?;
-    let attributes = chosen.catalogue.meters.iter().flat_map(|meter| &meter.attributes);
-    match forgotten_attribute(reader.left_out(), attributes.map(String::as_str)) {
-        Some(why) if arguments.read.columns.is_empty() => return Err(Error::invalid(format!("{}: {why}", input.name))),
-        why => why.iter().for_each(|why| out.warn(why)),
-    }
-
-    // A text without a meter is kept, so that the record is rejected for the missing meter.
-    let catalogue = LazyCell::new(|| Catalogue::compile(chosen.catalogue).ok());
-    let takes_text = |own: &RecordView<'_>| {
-        let names = [own.service, own.usage_type, own.operation, own.region];
-        catalogue.as_ref().is_some_and(|catalogue| is_unique(catalogue, names) != Some(false))
-    };
     let cycles = &chosen.hierarchy.cycles;
     let calendar = Calendar::new(cycles.day, cycles.zone.as_deref(), &cycles.offsets).map_err(Error::invalid)?;
-    let parse = |written: RecordTexts<'_>| {
-        let mut view = written.view_with_text(None)?.resolve(takes_text)?;
-        view.days.place(&calendar, &mut view.values)?;
-        Ok::<_, Refusal>(view.to_record())
-    };
-
-    let mut rows = (Vec::new(), Vec::new());
-    while let Some(row) = reader.read(|written| parse(written).map_err(|refusal| refusal.detail)) {
-        match row? {
-            Row { line, record: Ok(record) } => rows.extend([(line, record)]),
-            Row { line, record: Err(detail) } => refused.add(line, UNREADABLE, &detail),
-        }
-    }
-    reader.check_mapping()?;
-    reader.notes().iter().for_each(|note| out.say(note));
-    Ok(rows)
+    let file = UsageFile { input: &input, format: arguments.format, options: &arguments.read };
+    file.read(&[chosen.catalogue], &|_| &calendar, refused, out)
 }
 
 /// Names what these bills take as untouched, though earlier cycles may have used it.

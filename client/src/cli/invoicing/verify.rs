@@ -9,11 +9,12 @@ use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
 
 use crate::cli::Exit;
-use crate::cli::output::{Out, shell_word};
+use crate::cli::output::{Out, count, shell_word};
 use crate::client::Client;
 use crate::effect::bundle_of;
 use crate::error::Error;
 use crate::files::bundle::{Bundle, BundledBill, Verdict};
+use crate::files::originals::Originals;
 use crate::proto::{self};
 use crate::wire::bills::body_of;
 
@@ -42,7 +43,7 @@ pub struct ExportArguments {
 /// Arguments of `bills verify`.
 #[derive(Args, Clone, Debug)]
 pub struct VerifyArguments {
-    /// File written by 'bills export'
+    /// File written by 'bills export', or a file of original bills written by 'convert'
     pub file: PathBuf,
 }
 
@@ -95,6 +96,9 @@ pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> 
 
 /// Runs `bills verify`. Exit 2 where a bill does not follow from its inputs.
 pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
+    if let Some(originals) = Originals::read(&arguments.file)? {
+        return Ok(verify_originals(&originals, out));
+    }
     let bundle = Bundle::read(&arguments.file)?;
     let bills = bundle.verify()?;
     let equal = bills.iter().all(|verdict| verdict.equal);
@@ -123,8 +127,36 @@ pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
     Ok(exit)
 }
 
+/// Bills of release `db8d293` cannot be computed again, so their hashes and their chain are checked.
+fn verify_originals(originals: &Originals, out: &Out) -> Exit {
+    let (problems, bills) = (originals.problems(), &originals.bills);
+    if out.is_json() {
+        let (customer, equal) = (&originals.customer, problems.is_empty());
+        out.json(
+            &serde_json::json!({ "customer": customer, "equal": equal, "bills": bills.len(), "problems": problems }),
+        );
+    } else {
+        let rows = bills.iter().map(|own| {
+            vec![
+                own.number.clone(),
+                own.cycle.to_string(),
+                own.kind.clone(),
+                own.payable.to_string(),
+                own.currency.to_string(),
+            ]
+        });
+        out.table(&["number", "cycle", "kind", "payable", "currency"], &[3], rows.collect());
+        problems.iter().for_each(|problem| out.line(problem));
+    }
+    if !problems.is_empty() {
+        return Exit::Differences;
+    }
+    out.say(&format!("the hashes and the chain of {} are intact", count(bills.len(), "original bill")));
+    Exit::Ok
+}
+
 /// A cycle's bills, issued or as they stand, with all that they are made of.
-pub(super) async fn fetch(
+pub(in crate::cli) async fn fetch(
     client: &Client,
     customer: &AccountId,
     payer: Option<&AccountId>,

@@ -12,3 +12,4 @@ mod restate;
 mod sending;
 mod survey;
 pub mod usage;
+pub(super) mod usage_file;

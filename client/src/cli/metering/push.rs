@@ -11,12 +11,13 @@ use super::problems::{LINE_CHANGED, PROBLEMS_LISTED, Problems};
 use super::push_arguments::PushArguments;
 use super::push_report::PushOutcome;
 use super::sending::FileSender;
-use super::survey::{KnownBy, Survey, survey};
+use super::survey::{KnownBy, Survey, survey as survey_file};
 use super::{dry_run, restate};
 use crate::batch::gather::BatchSettings;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
+use crate::convert::producers::{MARKER, file_marker};
 use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
 use crate::files::rows::options::ReadOptions;
@@ -48,7 +49,12 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     input.notes.iter().for_each(|note| out.warn(note));
     let push = Push { client: &client, input: &input, arguments, options: &options, out };
 
-    let survey = survey(&client, push.reader(&options)?, &input.name, arguments).await?;
+    let mut survey = survey_file(&client, push.reader(&options)?, &input.name, arguments).await?;
+    let inherited = push.inherited_producer(survey.known_by).await?;
+    if inherited.is_some() && survey.known_by == KnownBy::Id {
+        let by_line = PushArguments { by_line: true, ..arguments.clone() };
+        survey = survey_file(&client, push.reader(&options)?, &input.name, &by_line).await?;
+    }
     survey.notes.iter().for_each(|note| out.say(note));
     push.check_ignored_columns().await?;
     if arguments.dry_run {
@@ -56,7 +62,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     }
 
     let lines = FileLines { input: &input, has_unterminated_record: survey.has_unterminated_record };
-    let producer = match (&arguments.producer, survey.known_by) {
+    let producer = match (inherited.as_ref().or(arguments.producer.as_ref()), survey.known_by) {
         (Some(name), _) => name.clone(),
         (None, KnownBy::Line) => lines.producer()?,
         (None, KnownBy::Id | KnownBy::Period) => producer_named(PRODUCER)?,
@@ -82,7 +88,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
             restate::send(&client, producer, push.checked_records()?, arguments.as_of, settings, &mut outcome).await
         }
         KnownBy::Line => {
-            let passes = push.open_producers(&lines, &mut outcome).await?;
+            let passes = push.open_producers(&lines, inherited.is_some(), &mut outcome).await?;
             push.send_lines(&mut sender, passes, &mut outcome).await
         }
     };
@@ -105,6 +111,21 @@ impl<'p> Push<'p> {
 
     fn checked_records(&self) -> Result<CheckedRecords<'p>, Error> {
         Ok(CheckedRecords::new(self.client, self.reader(self.options)?, Problems::new(PROBLEMS_LISTED)))
+    }
+
+    /// Release `db8d293` identified the records of every file by line, even if they had ids. Returns the producer under
+    /// which it counted this file, if the cluster was converted from that release.
+    async fn inherited_producer(&self, known_by: KnownBy) -> Result<Option<ProducerId>, Error> {
+        let is_inherited = async |name: &str| match self.client.is_inherited(name).await {
+            Err(error) if error.is_unimplemented() => Ok(false),
+            answer => answer,
+        };
+        if known_by == KnownBy::Period || !is_inherited(MARKER).await? {
+            return Ok(None);
+        }
+        let by_content = || FileLines { input: self.input, has_unterminated_record: false }.producer();
+        let name = self.arguments.producer.clone().map_or_else(by_content, Ok)?;
+        Ok(is_inherited(&file_marker(name.as_str())).await?.then_some(name))
     }
 
     /// Stops at an ignored column that a meter needs. With `--column` it only warns, as other columns are expected.
@@ -147,10 +168,11 @@ impl<'p> Push<'p> {
     async fn open_producers(
         &self,
         lines: &FileLines<'_>,
+        is_inherited: bool,
         outcome: &mut PushOutcome,
     ) -> Result<Vec<(OpenProducer, Option<ReadOptions>)>, Error> {
         let (name, is_named) = (outcome.producer.clone(), self.arguments.producer.is_some());
-        let why = if self.arguments.by_line { "" } else { "the records have no IDs, so " };
+        let why = if self.arguments.by_line || is_inherited { "" } else { "the records have no IDs, so " };
         self.out.say(&match is_named {
             true => format!(
                 "{why}duplicates are detected by line number; you can append lines to this file and push it again as \

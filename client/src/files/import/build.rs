@@ -92,6 +92,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         issuer: None,
         services: Vec::new(),
         terms: Vec::new(),
+        waves: wanted.after.map(|before| before.waves.clone()).unwrap_or_default(),
     };
 
     // A list of which nothing is left makes no catalogue; the notes say why.

@@ -5,6 +5,7 @@
 mod apart;
 pub mod aws;
 pub mod azure;
+pub(crate) mod bill;
 pub mod build;
 pub mod item;
 mod json;

@@ -120,6 +120,11 @@ impl TableReader {
         &self.header
     }
 
+    /// How many bytes have been read, from the header on.
+    pub(crate) fn bytes_read(&self) -> u64 {
+        self.reader.position().byte()
+    }
+
     pub fn header_line(&self) -> u64 {
         self.position.line
     }

@@ -1,0 +1,249 @@
+//! `convert`: loads the data of release `db8d293` into a new cluster. It checks everything before its first change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::pricing::document::CatalogueDocument;
+use serde::Serialize;
+
+use crate::backup::layout::{MANIFEST, failed};
+use crate::cli::output::{Out, count, shell_word};
+use crate::cli::{Exit, Globals};
+use crate::client::Client;
+use crate::convert::backup::{OldBackup, OldShard};
+use crate::convert::customer::OldCustomer;
+use crate::convert::{data_directory, producers};
+use crate::error::Error;
+use crate::files::documents::Document;
+use crate::files::originals::Originals;
+use crate::replay::rebuild::apply;
+use crate::replay::state::{Mismatch, catalogue_at};
+
+const CUSTOMERS_AT_ONCE: usize = 32;
+
+/// Arguments of `convert`.
+#[derive(Args, Clone, Debug)]
+pub struct ConvertArguments {
+    /// Backup of release db8d293, or the data directory of a stopped node. It is not changed
+    #[arg(long, value_name = "DIR")]
+    from: PathBuf,
+    /// Directory for the original bills, with one read-only file for each customer
+    #[arg(long, value_name = "DIR")]
+    originals: PathBuf,
+    /// The binary of release db8d293. It is needed only to read a data directory
+    #[arg(long, value_name = "FILE")]
+    old_binary: Option<PathBuf>,
+    /// Convert even if the old cluster has issued bills for an open cycle. The new cluster bills that whole cycle, so
+    /// you must credit those bills
+    #[arg(long)]
+    rebill: bool,
+}
+
+#[derive(Default, Serialize)]
+struct ConvertReport {
+    equal: bool,
+    catalogue_versions: usize,
+    customers: usize,
+    original_bills: usize,
+    /// An earlier run had finished, so only the originals were written.
+    was_converted: bool,
+    differences: BTreeMap<String, Vec<Mismatch>>,
+}
+
+/// Runs `convert`. Exits with 2 if a replayed total or balance differs from the old cluster's.
+pub async fn run(arguments: &ConvertArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = &globals.connect().await?;
+    let (backup, copied_at) = open(arguments, globals).await?;
+    let mut report = ConvertReport::default();
+    let catalogues = check(&backup, (copied_at, arguments.rebill), &mut report, out)?;
+    for row in &backup.shards {
+        let shard = backup.shard(row)?;
+        customers_of(&backup, &shard)?
+            .iter()
+            .try_for_each(|own| write_originals(&own.originals()?, &arguments.originals))?;
+    }
+
+    // A later run must not load counters over usage that has arrived since.
+    let done = format!("{}-done", producers::MARKER);
+    report.was_converted = client.is_inherited(&done).await?;
+    if !report.was_converted {
+        if !client.is_inherited(producers::MARKER).await? && !client.list_catalogues(None).await?.versions.is_empty() {
+            return Err(Error::invalid("the cluster already has catalogues; convert into a new, empty cluster"));
+        }
+        producers::mark(client, producers::MARKER).await?;
+        load(client, &backup, catalogues, &mut report, out).await?;
+        producers::mark(client, &done).await?;
+    }
+    report.equal = report.differences.is_empty();
+    report.show(&arguments.originals, out);
+    Ok(if report.equal { Exit::Ok } else { Exit::Differences })
+}
+
+/// Also returns when the old binary was started, if it was.
+async fn open(arguments: &ConvertArguments, globals: &Globals) -> Result<(OldBackup, Option<Timestamp>), Error> {
+    let ConvertArguments { from, originals, old_binary, .. } = arguments;
+    if from.join(MANIFEST).exists() {
+        return Ok((OldBackup::open(from)?, None));
+    }
+    if !from.join("identity.json").exists() {
+        return Err(Error::invalid(format!(
+            "{} is neither a backup nor a data directory; check the path",
+            from.display()
+        )));
+    }
+    let binary = old_binary.as_ref().ok_or_else(|| {
+        Error::invalid(
+            "only release db8d293 can read its data directory; name its binary with --old-binary, or pass a backup",
+        )
+    })?;
+
+    std::fs::create_dir_all(originals).map_err(|error| failed(originals, &error))?;
+    let (now, patience) = (jiff::Timestamp::now(), Duration::from_secs(globals.timeout));
+    let folder = originals.join(format!("backup-{}", now.strftime("%Y%m%d-%H%M%S-%3f")));
+    data_directory::back_up(from, binary, &folder, patience).await?;
+    Ok((OldBackup::open(&folder)?, Some(Timestamp(now.as_nanosecond() as i64))))
+}
+
+fn customers_of<'a>(backup: &'a OldBackup, shard: &'a OldShard) -> Result<Vec<OldCustomer<'a>>, Error> {
+    let all = shard.slots.iter().map(|slot| OldCustomer::all_of(backup, slot)).collect::<Result<Vec<_>, _>>()?;
+    Ok(all.into_iter().flatten().collect())
+}
+
+/// Names every obstacle at once. Returns the catalogue versions that govern a cycle, oldest first.
+fn check(
+    backup: &OldBackup,
+    (copied_at, rebills): (Option<Timestamp>, bool),
+    report: &mut ConvertReport,
+    out: &Out,
+) -> Result<Vec<CatalogueDocument>, Error> {
+    let (mut versions, mut moved, mut obstacles) = (BTreeSet::new(), BTreeSet::new(), 0);
+    for row in &backup.shards {
+        let shard = backup.shard(row)?;
+        for customer in customers_of(backup, &shard)? {
+            let originals = customer.originals()?;
+            (report.customers, report.original_bills) =
+                (report.customers + 1, report.original_bills + originals.bills.len());
+            if let Some(why) = customer.obstacle(&originals, copied_at, rebills) {
+                out.error(&why);
+                obstacles += 1;
+            }
+        }
+        moved.extend(shard.slots.iter().flat_map(|own| &own.transfers).map(|own| own.account.clone()));
+        versions
+            .extend(shard.header.catalogues.into_iter().map(|own| (own.name, own.effective, own.version, own.hash)));
+    }
+    if obstacles > 0 {
+        return Err(Error::invalid(format!(
+            "{} cannot be converted yet; nothing was changed",
+            count(obstacles, "customer")
+        )));
+    }
+    for account in moved {
+        out.warn(&format!("account '{account}' has moved between customers; do not send its numbered usage again"));
+    }
+    let newest: BTreeMap<_, _> =
+        versions.iter().map(|(name, effective, _, hash)| ((name, effective), &hash[..])).collect();
+    report.catalogue_versions = newest.len();
+    backup.catalogues(&Vec::from_iter(newest.into_values()))
+}
+
+/// Account names can hold any character, so a file name has all but the plainest percent-encoded.
+fn write_originals(originals: &Originals, folder: &Path) -> Result<(), Error> {
+    let plain = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    let path = folder.join(String::from_iter(originals.customer.as_str().bytes().map(plain)) + ".json");
+    let write = || {
+        std::fs::create_dir_all(folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        std::io::Write::write_all(&mut file, &serde_json::to_vec_pretty(originals)?)?;
+        file.as_file().set_permissions(Permissions::from_mode(0o444))?;
+        file.as_file().sync_all()?;
+        file.persist(&path).map(drop).map_err(|error| error.error)
+    };
+    write().map_err(|error| failed(&path, &error))
+}
+
+async fn load(
+    client: &Client,
+    backup: &OldBackup,
+    catalogues: Vec<CatalogueDocument>,
+    report: &mut ConvertReport,
+    out: &Out,
+) -> Result<(), Error> {
+    for document in catalogues {
+        if catalogue_at(client, &document.name, document.effective).await.ok().as_ref() != Some(&document) {
+            apply(client, &Document::Catalogue(Box::new(document))).await?;
+        }
+    }
+    let bar = out.progress(report.customers as u64, "customers");
+    for row in &backup.shards {
+        let shard = backup.shard(row)?;
+        let customers = customers_of(backup, &shard)?;
+        let rebuilds = Vec::from_iter(
+            customers.iter().map(|own| async { own.rebuild(client).await.map_err(|error| of_customer(own, error)) }),
+        );
+        stream::iter(rebuilds).buffer_unordered(CUSTOMERS_AT_ONCE).inspect(|_| bar.inc(1)).try_collect::<()>().await?;
+        let loads =
+            Vec::from_iter(shard.slots.iter().map(|slot| producers::load(client, slot, shard.header.oldest_id_hour)));
+        stream::iter(loads).buffer_unordered(CUSTOMERS_AT_ONCE).try_collect::<()>().await?;
+    }
+    bar.finish_and_clear();
+
+    // Cycles close automatically from here on, so this comes after every step that can be rejected for its data.
+    for row in &backup.shards {
+        let shard = backup.shard(row)?;
+        let customers = customers_of(backup, &shard)?;
+        let finishes = Vec::from_iter(customers.iter().map(|own| async {
+            Ok::<_, Error>((
+                own.hierarchy.root.to_string(),
+                own.finish(client).await.map_err(|error| of_customer(own, error))?,
+            ))
+        }));
+        let all: Vec<_> = stream::iter(finishes).buffer_unordered(CUSTOMERS_AT_ONCE).try_collect().await?;
+        report.differences.extend(all.into_iter().filter(|(_, differences)| !differences.is_empty()));
+    }
+    Ok(())
+}
+
+fn of_customer(customer: &OldCustomer<'_>, error: Error) -> Error {
+    let message =
+        format!("customer '{}': {error}; running the command again continues the conversion", customer.hierarchy.root);
+    if error.retryable() { Error::unavailable(message) } else { Error::invalid(message) }
+}
+
+impl ConvertReport {
+    fn show(&self, originals: &Path, out: &Out) {
+        if out.is_json() {
+            return out.json(self);
+        }
+        let (versions, customers) =
+            (count(self.catalogue_versions, "catalogue version"), count(self.customers, "customer"));
+        out.line(&match self.was_converted {
+            true => "this cluster has already been converted, and was not changed".to_owned(),
+            false => format!("converted {versions} and {customers}"),
+        });
+        out.line(&format!("{} in {}", count(self.original_bills, "original bill"), originals.display()));
+        if self.equal {
+            return out.next(&format!("reckoner bills verify {}/CUSTOMER.json", shell_word(originals.display())));
+        }
+        let rows = self.differences.iter().flat_map(|(customer, all)| {
+            all.iter()
+                .map(|own| vec![customer.clone(), own.name.clone(), own.source.to_string(), own.target.to_string()])
+        });
+        out.table(&["customer", "differs", "old", "replayed"], &[2, 3], rows.collect());
+        out.next(
+            "the original bills stand. Where a balance differs, correct the clause's amount in a new contract version",
+        );
+    }
+}

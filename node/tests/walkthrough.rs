@@ -118,6 +118,16 @@ fn an_enterprise_deal_is_simulated_signed_and_billed() {
 }
 
 #[test]
+fn customers_migrate_from_an_old_bill_to_the_last_wave() {
+    check_page("docs/guides/migration.md", Comparison::Lines);
+}
+
+#[test]
+fn a_partition_is_built_checked_and_takes_a_customer() {
+    check_page("docs/migration/partitions.md", Comparison::Lines);
+}
+
+#[test]
 fn recipes_come_to_their_amounts() {
     check_page("docs/pricing/recipes.md", Comparison::Lines);
 }

@@ -71,7 +71,9 @@ class Migration:
 
     def push(self, month: str) -> None:
         rows = "".join(f"{name}-{month},{name},api,calls,{calls},{month}-05\n" for name, calls in self.calls.items())
-        self.cluster.run(f"usage push -f {self.write('usage.csv', 'id,account,service,usage_type,quantity,start' + chr(10) + rows)}")
+        self.cluster.run(
+            f"usage push -f {self.write('usage.csv', 'id,account,service,usage_type,quantity,start' + chr(10) + rows)}"
+        )
 
     def play(self) -> set[tuple[str, str]]:
         """Returns the customers and months that must have a real bill."""
@@ -109,7 +111,7 @@ class Migration:
         statuses = [bill["status"] for bill in self.cluster.json("bills list --customer third-1")["bills"]]
         if statuses != ["shadow", "shadow"]:
             raise Failure(f"the bills of a customer in shadow are {statuses}")
-        
+
         # A scrape starts the count, and a later one shows it. The customer that was closed alone may be stored alone.
         self.plain_customers()
         time.sleep(1 + len(self.calls) / 20_000)

@@ -112,15 +112,28 @@ class Compare(ClusterTest):
         self.draft_prices(usage_rows(10))
         self.write("theirs.csv", "Kunde;Artikel;Menge;Netto\n111;Hours;1.000;41,60\n222;Hours;500;20,00\n")
         header = "id,account,service,usage_type,quantity,start\n"
-        self.write("usage.csv", header + "".join(f"{a},{a},Compute,Hours,{q},2026-09-05\n" for a, q in [(111, 1000), (222, 500)]))
+        self.write(
+            "usage.csv",
+            header + "".join(f"{a},{a},Compute,Hours,{q},2026-09-05\n" for a, q in [(111, 1000), (222, 500)]),
+        )
         columns = "--column account=Kunde --column usage_type=Artikel --column quantity=Menge --column amount=Netto"
-        done = self.compare(f"--theirs theirs.csv {columns} --decimal-comma --usage usage.csv -f old.yaml --cycle 2026-09")
-        self.assertEqual([(own["customer"], own["verdict"]) for own in done["customers"]], [("111", "equal"), ("222", "differs")])
+        done = self.compare(
+            f"--theirs theirs.csv {columns} --decimal-comma --usage usage.csv -f old.yaml --cycle 2026-09"
+        )
+        self.assertEqual(
+            [(own["customer"], own["verdict"]) for own in done["customers"]], [("111", "equal"), ("222", "differs")]
+        )
         self.assertEqual([(own["cause"], own["difference"]) for own in done["findings"]], [("rate", "-0.8")])
 
     def test_our_own_export_of_each_example_has_no_finding(self):
         examples = ROOT / "examples"
-        for usage in ["contracts/usage.jsonl", "focus-aws/usage.jsonl", "llm-tokens/usage.csv", "prices/usage.jsonl", "quickstart/usage.jsonl"]:
+        for usage in [
+            "contracts/usage.jsonl",
+            "focus-aws/usage.jsonl",
+            "llm-tokens/usage.csv",
+            "prices/usage.jsonl",
+            "quickstart/usage.jsonl",
+        ]:
             folder = (examples / usage).parent
             with self.subTest(folder.name):
                 names = ["deal.yaml", "catalogue.yaml", "hierarchy.yaml"] if folder.name == "contracts" else [""]

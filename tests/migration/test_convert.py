@@ -50,7 +50,9 @@ class Convert(ClusterTest):
         ]:
             file = json.loads(path.read_text())
             change(file["bills"])
-            self.assertEqual(len(new.json(f"bills verify {self.write('x.json', json.dumps(file))}", (2,))["problems"]), 1)
+            self.assertEqual(
+                len(new.json(f"bills verify {self.write('x.json', json.dumps(file))}", (2,))["problems"]), 1
+            )
 
     @unittest.skipUnless(OLD_BINARY, "set RECKONER_DB8D293_BINARY to a build of that release")
     def test_a_data_directory_arrives_whole_and_is_not_changed(self):

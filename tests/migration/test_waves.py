@@ -61,7 +61,9 @@ class Waves(ClusterTest):
             terms = random_terms(draw)
             for name, wave in [(live, 0), (shadow, months)]:
                 cycles = f"cycles: {{ first: {MONTHS[0]}, close: manual }}"
-                documents.append(f"{{ kind: Hierarchy, customer: {name}, catalogue: cloud, wave: after-{wave}, {cycles} }}")
+                documents.append(
+                    f"{{ kind: Hierarchy, customer: {name}, catalogue: cloud, wave: after-{wave}, {cycles} }}"
+                )
                 documents.append(f"{{ kind: Contract, customer: {name}, effective: {MONTHS[0]}, {terms} }}")
         self.apply(cluster, "\n---\n".join(documents))
 

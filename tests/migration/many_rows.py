@@ -40,7 +40,7 @@ def write_files(folder: Path, rows: int) -> int:
             quantity, rate = Decimal(draw.randrange(1, 10**9)) / 10**6, Decimal(17 + service * 10 + kind) / 10**5
             amount = round(quantity * rate, 10) + (Decimal("0.01") if at == wrong else 0)
             bill.write(f"{at:052x},payer,2026-09-01T00:00:00Z,a-{account},Usage,{start},{names},")
-            bill.write(f"{quantity:f},{rate:f},{amount:f},USD{OTHER_CELLS}\n")
+            bill.write(f"{quantity:f},{rate:E},{amount:E},USD{OTHER_CELLS}\n")
             usage.write(f"{at:052x},a-{account},{names},{quantity:f},{start}\n")
     accounts = [{"id": f"a-{at}"} for at in range(ACCOUNTS)]
     hierarchy = {"kind": "Hierarchy", "customer": "payer", "catalogue": "old", "cycles": {"first": "2026-09"}}

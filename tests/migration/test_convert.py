@@ -2,7 +2,9 @@
 
 import json
 import os
+import signal
 import tarfile
+import time
 import unittest
 from decimal import Decimal
 
@@ -39,6 +41,10 @@ class Convert(ClusterTest):
         statuses = [own["status"] for own in new.json("bills list --customer acme")["bills"]]
         self.assertEqual(statuses, ["issued"] + ["shadow"] * 6)
 
+        with tarfile.open(RELEASES / "db8d293/meters.tar.xz") as tar:
+            tar.extractall(self.folder / "other", filter="data")
+        self.assert_rejected(new, "convert --from other/backup --originals originals", "converted from other data")
+
         path = self.folder / "originals/acme.json"
         self.assertEqual(path.stat().st_mode & 0o222, 0)
         self.assertEqual(new.json("bills verify originals/acme.json")["bills"], 8)
@@ -60,6 +66,7 @@ class Convert(ClusterTest):
         before = {path: path.read_bytes() for path in (self.folder / "data").rglob("*") if path.is_file()}
         self.check_shop(new, new.json(f"convert --from data --originals originals --old-binary {OLD_BINARY}"))
         self.assertEqual({path: path.read_bytes() for path in before}, before)
+        self.assertTrue(new.json("convert --from backup --originals originals")["was_converted"])
 
     def test_every_meter_and_balance_goes_on_as_in_the_old_cluster(self):
         new = self.unpack("meters")
@@ -75,6 +82,20 @@ class Convert(ClusterTest):
             new.run(f"cycles close --customer {customer} --cycle {cycle}")
             with self.subTest(name):
                 self.assertEqual(payables(new, customer, cycle), {key: Decimal(own) for key, own in bills.items()})
+
+    def test_an_interrupted_conversion_takes_no_usage_and_continues(self):
+        new, line = self.unpack("meters"), "convert --from backup --originals originals"
+        converting = new.spawn(line, "convert.log")
+        converting.send_signal(signal.SIGSTOP)
+        while not new.json("catalogue list")["versions"]:
+            self.assertIsNone(converting.poll(), (self.folder / "convert.log").read_text())
+            converting.send_signal(signal.SIGCONT)
+            time.sleep(0.02)
+            converting.send_signal(signal.SIGSTOP)
+        new.stop(converting, signal.SIGKILL)
+        self.assert_rejected(new, "usage push -f 4.csv", "only partly converted")
+        self.assertFalse(new.json(line)["was_converted"])
+        self.assertEqual(new.json("usage push -f 4.csv")["accepted"], 0)
 
     def test_a_conversion_that_would_lose_money_changes_nothing(self):
         new, line = self.unpack("meters"), "convert --originals originals --from"

@@ -91,6 +91,17 @@ class Replay(ClusterTest):
         source.run("accounts export --customer acme --out acme")
         self.assertEqual(target.json("accounts replay acme --wave arrivals")["replayed"], [])
 
+    def test_a_correction_that_drew_on_the_credit_late_is_no_difference(self):
+        self.push(self.source, "web,api,units,400,2026-07-10")
+        self.source.run("cycles close --customer acme --cycle 2026-07")
+        self.push(self.source, "web,api,units,100,2026-06-11")
+        self.source.run("cycles close --customer acme --cycle 2026-08")
+        for month in ["2026-06", "2026-07"]:
+            self.source.run(f"bills issue --customer acme --cycle {month}")
+        self.source.run("accounts export --customer acme --out acme")
+        self.apply(self.target, prices("2026-05", "arrivals: shadow"))
+        self.assertEqual(self.target.json("accounts replay acme --wave arrivals", (0, 2))["differences"], [])
+
     def test_nothing_is_replayed_that_would_give_other_bills(self):
         target, line = self.target, "accounts replay acme --wave arrivals"
         self.assert_rejected(self.source, line, "exported from")

@@ -1,6 +1,6 @@
 //! Fetches our side from a cluster: a cycle's bills including shadow bills, and estimates where it is not closed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckoner_shard::account::document::HierarchyDocument;
@@ -23,6 +23,9 @@ use crate::task::Offload;
 use crate::wire::bills::body_of;
 
 const CUSTOMERS_AT_ONCE: usize = 16;
+
+/// Accounts that one call looks up.
+const RESOLVED_AT_ONCE: usize = 1_000;
 
 /// Which customers are compared. Without either field, all are.
 #[derive(Clone, Copy)]
@@ -111,4 +114,18 @@ async fn read(reader: &InvoiceReader, cycle: CycleId, part: CustomerBills) -> Re
 
 fn unreadable(why: impl std::fmt::Display) -> Error {
     Error::invalid(format!("cannot read what the cluster returned: {why}; use a newer client"))
+}
+
+/// The names that no customer of the cluster has as an account.
+pub async fn unknown_accounts<'n>(client: &Client, names: &[&'n str]) -> Result<Vec<&'n str>, Error> {
+    let mut unknown = BTreeSet::from_iter(names.iter().copied());
+    for some in names.chunks(RESOLVED_AT_ONCE) {
+        let valid = some.iter().filter(|name| AccountId::new(name).is_ok()).map(ToString::to_string);
+        for own in
+            client.resolve(valid.collect(), true).await?.accounts.iter().filter(|own| !own.memberships.is_empty())
+        {
+            unknown.remove(own.account.as_str());
+        }
+    }
+    Ok(Vec::from_iter(unknown))
 }

@@ -1,6 +1,6 @@
 //! One pass over their bill. It checks the arithmetic of each row, and adds the rows up by group.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
@@ -99,6 +99,8 @@ pub struct TheirBill {
     pub decimals: u32,
     pub quantity_decimals: u32,
     pub left_out: LeftOutRows,
+    /// The accounts of the rows of other customers.
+    pub other_accounts: BTreeSet<String>,
     /// The fewest decimals under which a row was taken for rounded.
     excused_at: Option<u32>,
 }
@@ -134,7 +136,7 @@ struct PassState<'a> {
     mode: Rounding,
     groups: HashMap<GroupKey, usize>,
     /// `None` for the rows of another customer.
-    series: HashMap<Box<[u8]>, Option<usize>>,
+    series: hashbrown::HashMap<Box<[u8]>, Option<usize>>,
     name: Vec<u8>,
 }
 
@@ -272,7 +274,11 @@ impl PassState<'_> {
 
     fn new_series(&mut self, file: usize, row: &BillRow<'_>) -> Result<Option<usize>, String> {
         let directory = self.pass.directory;
-        let Some(payer) = directory.payer_of(row) else { return Ok(None) };
+        let Some(payer) = directory.payer_of(row) else {
+            let names = [Field::Payer, Field::Account].map(|own| row.text(own));
+            self.bill.other_accounts.extend(names.into_iter().find(|own| !own.is_empty()).map(str::to_owned));
+            return Ok(None);
+        };
         let currency = Some(row.text(Field::Currency)).filter(|code| !code.is_empty());
         let currency = currency
             .map(|code| Currency::new(&code.to_ascii_uppercase()))

@@ -40,6 +40,8 @@ pub struct OldBackup {
 pub struct OldShard {
     pub header: Header,
     pub slots: Vec<Slot>,
+    /// A hash of each slot's bytes. It does not depend on when or how the backup was taken.
+    pub digests: BTreeMap<u32, Hash>,
 }
 
 impl OldBackup {
@@ -91,11 +93,15 @@ impl OldBackup {
     pub fn shard(&self, row: &ShardRow) -> Result<OldShard, Error> {
         let (mut reader, mut header, mut slots) =
             (BackupReader::begin(&self.folder, &row.file)?, Header::default(), BTreeMap::new());
-        let mut is_receiving = false;
+        let (mut is_receiving, mut digests) = (false, BTreeMap::<u32, Hash>::new());
         while let Some((section, part)) = reader.chunk()? {
             let bytes = part.get(PART_PREFIX_BYTES..).unwrap_or_default();
             let merged = match section.cmp(&SLOTS.into()) {
-                std::cmp::Ordering::Less => slots.entry(section).or_insert_with(Slot::default).merge(bytes),
+                std::cmp::Ordering::Less => {
+                    let digest = digests.entry(section).or_default();
+                    *digest = blake3::keyed_hash(digest, bytes).into();
+                    slots.entry(section).or_insert_with(Slot::default).merge(bytes)
+                }
                 std::cmp::Ordering::Equal => header.merge(bytes),
                 std::cmp::Ordering::Greater => {
                     is_receiving = true;
@@ -109,7 +115,7 @@ impl OldBackup {
                 "the backup was taken while slots moved between shards; let the move finish, and take another backup",
             ));
         }
-        Ok(OldShard { header, slots: slots.into_values().collect() })
+        Ok(OldShard { header, slots: slots.into_values().collect(), digests })
     }
 
     /// The documents with these hashes, in the current vocabulary.

@@ -21,7 +21,7 @@ use crate::db8d293::translate_json_document;
 use crate::error::Error;
 use crate::files::originals::{self, OriginalBill, Originals};
 use crate::replay::rebuild::{Rebuild, closed_by_hand};
-use crate::replay::state::{Amounts, Mismatch, add_totals, mismatches, total_name};
+use crate::replay::state::{Amounts, CustomerState, Mismatch, mismatches, total_name};
 
 pub struct OldCustomer<'a> {
     backup: &'a OldBackup,
@@ -162,22 +162,24 @@ impl<'a> OldCustomer<'a> {
         Ok(())
     }
 
-    /// Applies the versions for later cycles and the customer's own way of closing. Returns what differs from the old
-    /// cluster.
-    pub async fn finish(&self, client: &Client) -> Result<Vec<Mismatch>, Error> {
-        let (mut rebuild, later) = (Rebuild::begin(client, &self.hierarchy.root).await?, self.open.next()..);
-        let mut amounts = Amounts::new();
-        for (key, amount) in rebuild.state.balances(self.open).await?.iter().filter(|(key, _)| !key.is_over(self.open))
-        {
+    /// What the replay has made of the closed cycles, where that differs from the old cluster. Amounts due are
+    /// compared, because the unrounded totals have changed with the rounding of taxes.
+    pub async fn differences(&self, client: &Client) -> Result<Vec<Mismatch>, Error> {
+        let (state, mut amounts) = (CustomerState { client, customer: &self.hierarchy.root }, Amounts::new());
+        for (key, amount) in state.balances(self.open).await?.iter().filter(|(key, _)| !key.is_over(self.open)) {
             amounts.extend(old_name(key).map(|name| (format!("balance {name}"), *amount)));
         }
-        for close in &self.cycles.cut {
-            add_totals(
-                &mut amounts,
-                &rebuild.state.bills(CycleId::from_ordinal(close.cycle).unwrap_or(self.open)).await?,
-            );
+        for cycle in self.cycles.cut.iter().filter_map(|own| CycleId::from_ordinal(own.cycle)) {
+            for body in state.bills(cycle).await? {
+                amounts.entry(total_name(body.payer.as_str(), body.currency.as_str())).or_default().0 += body.payable.0;
+            }
         }
+        Ok(mismatches(&self.amounts()?, &amounts))
+    }
 
+    /// Applies the versions for later cycles and the customer's own way of closing.
+    pub async fn finish(&self, client: &Client) -> Result<(), Error> {
+        let (mut rebuild, later) = (Rebuild::begin(client, &self.hierarchy.root).await?, self.open.next()..);
         for (from, contract) in self.contracts.range(later.clone()) {
             rebuild.put_contract(contract, *from).await?;
         }
@@ -186,14 +188,14 @@ impl<'a> OldCustomer<'a> {
         for cycle in changes.split_off(applied.unwrap_or(0)) {
             rebuild.put_hierarchy(self.hierarchy_at(*cycle), *cycle).await?;
         }
-        Ok(mismatches(&self.amounts()?, &amounts))
+        Ok(())
     }
 
-    /// The totals of the closed cycles, and the balances that the open cycle starts with.
+    /// The amounts due of the closed cycles, and the balances that the open cycle starts with.
     fn amounts(&self) -> Result<Amounts, Error> {
         let mut amounts = Amounts::new();
         for bill in self.originals()?.bills.iter().filter(|own| own.cycle < self.open && own.kind != "refund") {
-            amounts.entry(total_name(bill.payer.as_str(), bill.currency.as_str())).or_default().0 += bill.total.0;
+            amounts.entry(total_name(bill.payer.as_str(), bill.currency.as_str())).or_default().0 += bill.payable.0;
         }
         let early =
             self.cycles.off_cycle.iter().filter(|own| own.cycle >= self.open.ordinal()).flat_map(|own| &own.postings);

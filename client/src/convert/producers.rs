@@ -13,6 +13,9 @@ use crate::proto::{CountedNumbers, FileMark, LoadProducersRequest};
 /// A converted cluster has inherited a producer of this name. It spares other clusters a look-up for each file.
 pub const MARKER: &str = "release-db8d293";
 
+/// It has this one once the conversion has finished.
+pub const DONE_MARKER: &str = "release-db8d293-done";
+
 /// Record ids in one request, at three numbers each.
 const IDS_AT_ONCE: usize = 3 * 32_768;
 

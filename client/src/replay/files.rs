@@ -42,7 +42,7 @@ pub struct CustomerFile {
     pub profile: Profile,
     /// What the open cycle starts with.
     pub balances: BTreeMap<BalanceKey, Money>,
-    /// The number at the end of the id of each payer's last real bill.
+    /// The number at the end of the id of each payer's last bill, up to the last cycle with a real one.
     pub bill_counts: BTreeMap<String, u32>,
 }
 

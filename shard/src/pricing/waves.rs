@@ -13,6 +13,8 @@ pub struct WaveChange {
     pub dropped: BTreeSet<WaveName>,
     /// The waves that it takes live.
     pub going_live: BTreeSet<WaveName>,
+    /// The live waves that it returns to shadow.
+    pub going_shadow: BTreeSet<WaveName>,
     /// It changes nothing but waves, so it cannot change the amount of any bill.
     pub keeps_prices: bool,
 }
@@ -25,9 +27,11 @@ impl Catalogue {
 
     pub fn wave_change(&self, next: &Catalogue) -> WaveChange {
         let goes_live = |wave: &&WaveName| self.is_shadow(Some(wave)) && !next.is_shadow(Some(wave));
+        let goes_shadow = |wave: &&WaveName| !self.is_shadow(Some(wave)) && next.is_shadow(Some(wave));
         WaveChange {
             dropped: self.waves.keys().filter(|wave| !next.waves.contains_key(wave)).cloned().collect(),
             going_live: next.waves.keys().filter(goes_live).cloned().collect(),
+            going_shadow: next.waves.keys().filter(goes_shadow).cloned().collect(),
             keeps_prices: self.waves != next.waves && self.fingerprint == next.fingerprint,
         }
     }

@@ -10,6 +10,7 @@ use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::WaveState;
 
 use crate::cli::output::Out;
 use crate::client::Client;
@@ -33,6 +34,35 @@ pub(in crate::cli) async fn complete(
         }
     }
     out.findings(&warnings(documents, client).await?);
+    tell_wave_changes(documents, client, out).await?;
+    Ok(())
+}
+
+/// A wave decides whether its customers are charged, so a change is never made silently.
+async fn tell_wave_changes(documents: &[SourceDocument], client: &Client, out: &Out) -> Result<(), Error> {
+    let catalogues = documents.iter().filter_map(|own| match &own.document {
+        Document::Catalogue(own) if !own.waves.is_empty() => Some(own),
+        _ => None,
+    });
+    let mut catalogues = Vec::from_iter(catalogues);
+    catalogues.sort_by_key(|own| own.effective);
+    for (name, own) in BTreeMap::from_iter(catalogues.into_iter().map(|own| (&own.name, own))) {
+        let Some(newest) = client.newest_catalogue(name).await?.filter(|newest| newest.effective <= own.effective)
+        else {
+            continue;
+        };
+        let (month, was_live) = (own.effective, |wave| newest.waves.get(wave) == Some(&WaveState::Live));
+        for (wave, state) in &own.waves {
+            match (was_live(wave), state) {
+                (false, WaveState::Live) => out.say(&format!("this version takes wave '{wave}' live from {month}")),
+                (true, WaveState::Shadow) => out.warn(&format!(
+                    "this version returns wave '{wave}' to shadow from {month}; its customers are not charged, except for \
+                     cycles that are already closed or billed"
+                )),
+                _ => (),
+            }
+        }
+    }
     Ok(())
 }
 

@@ -6,15 +6,13 @@ use serde_json::{Value, json};
 
 use crate::cli::admin::access::{comparable_grant, valid_grants};
 use crate::client::Client;
+use crate::compare::cluster::unknown_accounts;
 use crate::error::Error;
 use crate::files::compare::{Change, changes};
 use crate::files::customer_rows::{self, ImportOptions};
 use crate::files::documents::{Document, SourceDocument};
 use crate::files::partition::{EndpointDocument, PartitionDocument};
 use crate::proto::{Endpoint, ListEndpointsRequest};
-
-/// Accounts that one call looks up.
-const RESOLVED_AT_ONCE: usize = 1_000;
 
 /// The cluster's value, if it has one, and the document's.
 pub struct Entry {
@@ -65,15 +63,12 @@ impl Drift {
     /// Also counts the customers of each import that the cluster has.
     pub async fn with_imports(mut self, partition: &PartitionDocument, client: &Client) -> Result<Drift, Error> {
         for import in &partition.imports {
-            let (options, mut existing) = (ImportOptions::default(), 0);
+            let options = ImportOptions::default();
             let input = options.open(&import.file)?;
             let rows = customer_rows::customers(&input, &options, &mut Vec::new())?;
             let names: Vec<String> = rows.map(|(_, row)| row.map(|own| own.customer).unwrap_or_default()).collect();
-            for some in names.chunks(RESOLVED_AT_ONCE) {
-                let valid = some.iter().filter(|name| name.parse::<reckoner_shard::base::id::AccountId>().is_ok());
-                let reply = client.resolve(valid.cloned().collect(), true).await?;
-                existing += reply.accounts.iter().filter(|own| !own.memberships.is_empty()).count();
-            }
+            let existing =
+                names.len() - unknown_accounts(client, &Vec::from_iter(names.iter().map(String::as_str))).await?.len();
             let entry = |customers: usize| json!({ "id": input.name, "customers": customers });
             self.imports.push(Entry { current: Some(entry(existing)), wanted: entry(names.len()) });
         }

@@ -17,7 +17,7 @@ use crate::batch::gather::BatchSettings;
 use crate::cli::output::Out;
 use crate::cli::{Exit, Globals};
 use crate::client::Client;
-use crate::convert::producers::{MARKER, file_marker};
+use crate::convert::producers::{DONE_MARKER, MARKER, file_marker};
 use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
 use crate::files::rows::options::ReadOptions;
@@ -120,7 +120,15 @@ impl<'p> Push<'p> {
             Err(error) if error.is_unimplemented() => Ok(false),
             answer => answer,
         };
-        if known_by == KnownBy::Period || !is_inherited(MARKER).await? {
+        if !is_inherited(MARKER).await? {
+            return Ok(None);
+        }
+        if !is_inherited(DONE_MARKER).await? {
+            return Err(Error::invalid(
+                "the cluster is only partly converted, so usage could count twice; finish 'reckoner convert' first",
+            ));
+        }
+        if known_by == KnownBy::Period {
             return Ok(None);
         }
         let by_content = || FileLines { input: self.input, has_unterminated_record: false }.producer();

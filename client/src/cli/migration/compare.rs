@@ -93,8 +93,18 @@ pub async fn run(arguments: &CompareArguments, globals: &Globals, out: &Out) -> 
 
     let (bill, ours) = if arguments.files.is_empty() {
         let choice = CustomerChoice { customer: arguments.customer.as_ref(), wave: arguments.wave.as_deref() };
-        let ours = cluster::fetch(&globals.connect().await?, arguments.cycle, choice, &mut directory).await?;
-        (run.pass(&run.theirs, &directory, |pass| pass.read())?, ours)
+        let client = globals.connect().await?;
+        let ours = cluster::fetch(&client, arguments.cycle, choice, &mut directory).await?;
+        let bill = run.pass(&run.theirs, &directory, |pass| pass.read())?;
+        if arguments.wave.is_some() {
+            let others = Vec::from_iter(bill.other_accounts.iter().map(String::as_str));
+            let unknown = cluster::unknown_accounts(&client, &others).await?;
+            let warning = |name: &&str| {
+                format!("their bill has '{}', which is in no wave because the cluster lacks it", name.escape_debug())
+            };
+            run.warn(&Vec::from_iter(unknown.iter().map(warning)));
+        }
+        (bill, ours)
     } else {
         run.rate_offline(&mut directory)?
     };

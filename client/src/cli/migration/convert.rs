@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
@@ -18,7 +19,8 @@ use crate::cli::{Exit, Globals};
 use crate::client::Client;
 use crate::convert::backup::{OldBackup, OldShard};
 use crate::convert::customer::OldCustomer;
-use crate::convert::{data_directory, producers};
+use crate::convert::data_directory;
+use crate::convert::producers::{self, DONE_MARKER, MARKER, mark};
 use crate::error::Error;
 use crate::files::documents::Document;
 use crate::files::originals::Originals;
@@ -51,7 +53,7 @@ struct ConvertReport {
     catalogue_versions: usize,
     customers: usize,
     original_bills: usize,
-    /// An earlier run had finished, so only the originals were written.
+    /// An earlier run had finished, so the cluster was not changed.
     was_converted: bool,
     differences: BTreeMap<String, Vec<Mismatch>>,
 }
@@ -61,25 +63,43 @@ pub async fn run(arguments: &ConvertArguments, globals: &Globals, out: &Out) -> 
     let client = &globals.connect().await?;
     let (backup, copied_at) = open(arguments, globals).await?;
     let mut report = ConvertReport::default();
-    let catalogues = check(&backup, (copied_at, arguments.rebill), &mut report, out)?;
-    for row in &backup.shards {
-        let shard = backup.shard(row)?;
-        customers_of(&backup, &shard)?
-            .iter()
-            .try_for_each(|own| write_originals(&own.originals()?, &arguments.originals))?;
-    }
+    let (catalogues, digest) = check(&backup, (copied_at, arguments.rebill), &mut report, out)?;
 
-    // A later run must not load counters over usage that has arrived since.
-    let done = format!("{}-done", producers::MARKER);
-    report.was_converted = client.is_inherited(&done).await?;
-    if !report.was_converted {
-        if !client.is_inherited(producers::MARKER).await? && !client.list_catalogues(None).await?.versions.is_empty() {
+    // Markers in the cluster tell which data it is converted from, and how far. A later run must neither mix in other
+    // data, nor load counters over usage that has arrived since.
+    let [begun, loaded] = ["begun", "loaded"].map(|step| format!("{MARKER}-{step}-{:.32}", digest.to_hex().as_str()));
+    if !client.is_inherited(&begun).await? {
+        if client.is_inherited(MARKER).await? {
+            return Err(Error::invalid(
+                "this cluster was converted from other data, such as an earlier backup; nothing was changed. Convert into a \
+                 new, empty cluster",
+            ));
+        }
+        if !client.list_catalogues(None).await?.versions.is_empty() {
             return Err(Error::invalid("the cluster already has catalogues; convert into a new, empty cluster"));
         }
-        producers::mark(client, producers::MARKER).await?;
-        load(client, &backup, catalogues, &mut report, out).await?;
-        producers::mark(client, &done).await?;
     }
+    each_customer(&backup, &arguments.originals, |own, folder| {
+        async { write_originals(&own.originals()?, folder) }.boxed()
+    })
+    .await?;
+    report.was_converted = client.is_inherited(DONE_MARKER).await?;
+    if !client.is_inherited(&loaded).await? {
+        mark(client, &begun).await?;
+        mark(client, MARKER).await?;
+        load(client, &backup, catalogues, report.customers, out).await?;
+        mark(client, &loaded).await?;
+    }
+
+    // Cycles close automatically from here on, so this comes after every step that can be rejected for its data.
+    if !report.was_converted {
+        each_customer(&backup, client, |own, client| own.finish(client).boxed()).await?;
+        mark(client, DONE_MARKER).await?;
+    }
+    let all = each_customer(&backup, client, |own, client| {
+        own.differences(client).map_ok(|all| (own.hierarchy.root.to_string(), all)).boxed()
+    });
+    report.differences = all.await?.into_iter().filter(|(_, differences)| !differences.is_empty()).collect();
     report.equal = report.differences.is_empty();
     report.show(&arguments.originals, out);
     Ok(if report.equal { Exit::Ok } else { Exit::Differences })
@@ -115,13 +135,15 @@ fn customers_of<'a>(backup: &'a OldBackup, shard: &'a OldShard) -> Result<Vec<Ol
     Ok(all.into_iter().flatten().collect())
 }
 
-/// Names every obstacle at once. Returns the catalogue versions that govern a cycle, oldest first.
+/// Names every obstacle at once. Returns the catalogue versions that govern a cycle, oldest first, and a hash of the
+/// old cluster's state.
 fn check(
     backup: &OldBackup,
     (copied_at, rebills): (Option<Timestamp>, bool),
     report: &mut ConvertReport,
     out: &Out,
-) -> Result<Vec<CatalogueDocument>, Error> {
+) -> Result<(Vec<CatalogueDocument>, blake3::Hash), Error> {
+    let mut digests = BTreeMap::new();
     let (mut versions, mut moved, mut obstacles) = (BTreeSet::new(), BTreeSet::new(), 0);
     for row in &backup.shards {
         let shard = backup.shard(row)?;
@@ -134,6 +156,7 @@ fn check(
                 obstacles += 1;
             }
         }
+        digests.extend(shard.digests.iter().map(|(slot, digest)| (*slot, *digest)));
         moved.extend(shard.slots.iter().flat_map(|own| &own.transfers).map(|own| own.account.clone()));
         versions
             .extend(shard.header.catalogues.into_iter().map(|own| (own.name, own.effective, own.version, own.hash)));
@@ -150,7 +173,9 @@ fn check(
     let newest: BTreeMap<_, _> =
         versions.iter().map(|(name, effective, _, hash)| ((name, effective), &hash[..])).collect();
     report.catalogue_versions = newest.len();
-    backup.catalogues(&Vec::from_iter(newest.into_values()))
+    let hashes = Vec::from_iter(newest.into_values());
+    let digest = blake3::hash(&[Vec::from_iter(digests.into_values()).concat(), hashes.concat()].concat());
+    Ok((backup.catalogues(&hashes)?, digest))
 }
 
 /// Account names can hold any character, so a file name has all but the plainest percent-encoded.
@@ -178,7 +203,7 @@ async fn load(
     client: &Client,
     backup: &OldBackup,
     catalogues: Vec<CatalogueDocument>,
-    report: &mut ConvertReport,
+    customers: usize,
     out: &Out,
 ) -> Result<(), Error> {
     for document in catalogues {
@@ -186,40 +211,45 @@ async fn load(
             apply(client, &Document::Catalogue(Box::new(document))).await?;
         }
     }
-    let bar = out.progress(report.customers as u64, "customers");
+    let bar = out.progress(customers as u64, "customers");
+    each_customer(backup, &(client.clone(), bar.clone()), |own, (client, bar)| {
+        own.rebuild(client).inspect_ok(|()| bar.inc(1)).boxed()
+    })
+    .await?;
+    bar.finish_and_clear();
     for row in &backup.shards {
         let shard = backup.shard(row)?;
-        let customers = customers_of(backup, &shard)?;
-        let rebuilds = Vec::from_iter(
-            customers.iter().map(|own| async { own.rebuild(client).await.map_err(|error| of_customer(own, error)) }),
-        );
-        stream::iter(rebuilds).buffer_unordered(CUSTOMERS_AT_ONCE).inspect(|_| bar.inc(1)).try_collect::<()>().await?;
         let loads =
             Vec::from_iter(shard.slots.iter().map(|slot| producers::load(client, slot, shard.header.oldest_id_hour)));
         stream::iter(loads).buffer_unordered(CUSTOMERS_AT_ONCE).try_collect::<()>().await?;
     }
-    bar.finish_and_clear();
-
-    // Cycles close automatically from here on, so this comes after every step that can be rejected for its data.
-    for row in &backup.shards {
-        let shard = backup.shard(row)?;
-        let customers = customers_of(backup, &shard)?;
-        let finishes = Vec::from_iter(customers.iter().map(|own| async {
-            Ok::<_, Error>((
-                own.hierarchy.root.to_string(),
-                own.finish(client).await.map_err(|error| of_customer(own, error))?,
-            ))
-        }));
-        let all: Vec<_> = stream::iter(finishes).buffer_unordered(CUSTOMERS_AT_ONCE).try_collect().await?;
-        report.differences.extend(all.into_iter().filter(|(_, differences)| !differences.is_empty()));
-    }
     Ok(())
 }
 
-fn of_customer(customer: &OldCustomer<'_>, error: Error) -> Error {
-    let message =
-        format!("customer '{}': {error}; running the command again continues the conversion", customer.hierarchy.root);
-    if error.retryable() { Error::unavailable(message) } else { Error::invalid(message) }
+/// Takes one step for all customers. Only one shard is in memory at a time.
+async fn each_customer<C: Sync, T: Send>(
+    backup: &OldBackup,
+    context: &C,
+    step: impl for<'a> Fn(&'a OldCustomer<'a>, &'a C) -> BoxFuture<'a, Result<T, Error>>,
+) -> Result<Vec<T>, Error> {
+    let mut results = Vec::new();
+    for row in &backup.shards {
+        let shard = backup.shard(row)?;
+        let customers = customers_of(backup, &shard)?;
+        let steps = Vec::from_iter(
+            customers.iter().map(|own| step(own, context).map_err(|error| of_customer(own, &error)).boxed()),
+        );
+        results.extend(stream::iter(steps).buffer_unordered(CUSTOMERS_AT_ONCE).try_collect::<Vec<T>>().await?);
+    }
+    Ok(results)
+}
+
+fn of_customer(customer: &OldCustomer<'_>, error: &Error) -> Error {
+    let message = format!("customer '{}': {error}", customer.hierarchy.root);
+    match error.retryable() {
+        true => Error::unavailable(format!("{message}; run the command again to continue the conversion")),
+        false => Error::invalid(message),
+    }
 }
 
 impl ConvertReport {

@@ -84,7 +84,9 @@ async fn customer_file(state: CustomerState<'_>) -> Result<CustomerFile, Error> 
     let contracts = contracts.iter().map(|own| Ok((own.effective.parse().map_err(unreadable)?, raw(&own.json)?)));
 
     let mut bill_counts: BTreeMap<String, u32> = BTreeMap::new();
-    for bill in client.list_bills(customer, None, None).await?.into_iter().filter(|own| own.status != SHADOW) {
+    let bills = client.list_bills(customer, None, None).await?;
+    let last_real = bills.iter().filter(|own| own.status != SHADOW).map(|own| own.cycle.clone()).max();
+    for bill in bills.into_iter().filter(|own| last_real.as_ref().is_some_and(|last| own.cycle <= *last)) {
         let number = bill.number.rsplit_once('-').and_then(|(_, number)| number.parse().ok()).unwrap_or(0);
         bill_counts.entry(bill.payer).and_modify(|count| *count = number.max(*count)).or_insert(number);
     }

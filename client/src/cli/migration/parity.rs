@@ -1,5 +1,6 @@
 //! `parity`: names every difference between two files that `cluster describe` wrote.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -48,7 +49,13 @@ pub fn run(arguments: &ParityArguments, out: &Out) -> Result<Exit, Error> {
     if let Some(own) = expected.iter().find(|own| own.reason.trim().is_empty()) {
         return Err(Error::invalid(format!("the expected difference '{}' has no reason; add one", own.path)));
     }
-    let found = changes(&read_description(&arguments.first)?, &read_description(&arguments.second)?);
+    let (first, second) = (read_description(&arguments.first)?, read_description(&arguments.second)?);
+    for pattern in number_series(&first).intersection(&number_series(&second)) {
+        out.warn(&format!(
+            "both clusters number bills as '{pattern}', so they issue the same numbers; give each its own pattern"
+        ));
+    }
+    let found = changes(&first, &second);
     for unused in expected.iter().filter(|own| !found.iter().any(|change| covers(&own.path, &change.path))) {
         out.warn(&format!("nothing differs at the expected path '{}'", unused.path));
     }
@@ -80,6 +87,13 @@ fn read_description(path: &Path) -> Result<Value, Error> {
         |why: String| Error::invalid(format!("{}: {why}; pass the output of 'reckoner cluster describe'", source.name));
     let value: Value = serde_json::from_str(&source.text).map_err(|error| failed(error.to_string()))?;
     if value["kind"] == KIND { Ok(value) } else { Err(failed("the file is not a cluster description".to_owned())) }
+}
+
+/// Each cluster counts its series by itself.
+fn number_series(description: &Value) -> BTreeSet<&str> {
+    let catalogues = description["catalogues"].as_array().into_iter().flatten();
+    let series = catalogues.filter_map(|own| own["issuer"]["numbering"].as_object()).flat_map(|own| own.values());
+    series.filter_map(|own| own["pattern"].as_str()).collect()
 }
 
 /// Whether a pattern matches a path, or one of the paths that contain it.

@@ -122,9 +122,15 @@ fn show_mismatches(differences: &[Mismatch], out: &Out) {
     }
 }
 
-/// The balances that can change the amount of a later bill.
+/// The balances that can change the amount of a later bill. Those of one contract year are added up, because a
+/// correction at the source can have drawn on a credit in another month than the replay.
 fn comparable(balances: BTreeMap<BalanceKey, Money>) -> Amounts {
-    balances.into_iter().filter(|(key, _)| !key.is_valuation()).map(|(key, amount)| (key.to_string(), amount)).collect()
+    let mut amounts = Amounts::new();
+    for (key, amount) in balances.into_iter().filter(|(key, _)| !key.is_valuation()) {
+        let until = key.period.map_or_else(String::new, |own| format!(" until {}", own.until.date()));
+        amounts.entry(format!("{}{until}", BalanceKey { period: None, ..key })).or_default().0 += amount.0;
+    }
+    amounts
 }
 
 impl Replay<'_> {

@@ -177,7 +177,7 @@ impl<'r> RowCells<'r> {
         let (text, options) = (self.text(field), &self.file.options);
         let is_typed = matches!(self.file.layout.origin(field), Origin::Column(at) if self.reader.is_typed_number(*at));
         let is_standard = self.file.layout.format != BillFormat::Table && !options.decimal_comma || is_typed;
-        if let Some(number) = scaled(text, scale).filter(|_| is_standard) {
+        if let Some(number) = scaled(text, scale).or_else(|| scaled_down(text, scale)).filter(|_| is_standard) {
             return Ok(Some(number));
         }
         if text.is_empty() {
@@ -292,6 +292,13 @@ fn scaled(text: &str, scale: u32) -> Option<i128> {
     Some(if digits.len() < text.len() { -number } else { number })
 }
 
+/// The same with a negative exponent, as most small amounts of a Cost and Usage Report have.
+fn scaled_down(text: &str, scale: u32) -> Option<i128> {
+    let at = text.bytes().rposition(|byte| byte.eq_ignore_ascii_case(&b'e'))?;
+    let exponent = text[at + 1..].strip_prefix('-').filter(|digits| !digits.starts_with('+'))?;
+    scaled(&text[..at], scale.checked_sub(exponent.parse().ok()?)?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -305,6 +312,11 @@ mod tests {
         }
         for text in ["", "-", ".5", "1e3", "1,5", "0.123x", "12345678901234567"] {
             assert_eq!(scaled(text, 3), None, "{text}");
+        }
+        for (text, number) in
+            [("1.25E-2", Some(13)), ("-7e-03", Some(-7)), ("1E-4", None), ("1E2", None), ("1E-+2", None)]
+        {
+            assert_eq!(scaled_down(text, 3), number, "{text}");
         }
     }
 }

@@ -208,7 +208,7 @@ impl State {
     /// A version must list every wave that has customers. A cutover must come before the wave's close, or a month
     /// would be billed by neither system. A rollback may come later, because issued bills stand.
     fn check_waves(&self, name: &CatalogueName, version: &CatalogueVersion, waves: &WaveChange) -> Result<(), Refusal> {
-        if waves.dropped.is_empty() && waves.going_live.is_empty() {
+        if waves.dropped.is_empty() && waves.going_live.is_empty() && waves.going_shadow.is_empty() {
             return Ok(());
         }
         let of = |names: &BTreeSet<WaveName>| -> Vec<(&Root, &WaveName)> {
@@ -227,12 +227,22 @@ impl State {
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 
+        // New prices in a copy of an old file must not stop a live wave's billing.
+        if let Some((_, wave)) = of(&waves.going_shadow).first().filter(|_| !waves.keeps_prices) {
+            let detail = format!(
+                "this version of catalogue '{name}' has other changes and also returns the live wave '{wave}' to shadow, \
+                 where its customers are not charged; set the wave to `live`, or roll it back in a version that changes \
+                 only `waves`"
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
         let mut closed = of(&waves.going_live);
-        closed.retain(|(root, _)| root.first().max(version.effective) < root.open());
+        closed.retain(|(root, _)| may_have_closed_in_shadow(root, version.effective));
         let Some((latest, wave)) = closed.iter().max_by_key(|(root, _)| root.open()) else { return Ok(()) };
         let detail = format!(
-            "wave '{wave}' cannot go live in {}, because that cycle is already closed for these customers: {}; let \
-             the old system bill it, and set `effective` to {} or later",
+            "wave '{wave}' cannot go live in {}, because that cycle is already closed for these customers: {}; set \
+             `effective` to {} or later, and let the old system bill those of them who have only a shadow bill",
             version.effective,
             names(&closed),
             latest.open()
@@ -317,6 +327,14 @@ impl State {
             }
         }
     }
+}
+
+/// Whether a customer has closed a cycle from `from` on that is not known to be live. Only the stored pages tell that
+/// of a plain customer.
+fn may_have_closed_in_shadow(root: &Root, from: CycleId) -> bool {
+    let cycles = std::iter::successors(Some(root.first().max(from)), |own| Some(own.next()));
+    let is_live = |cycle| root.exception().is_some_and(|row| row.cycles.is_shadow(cycle) == Some(false));
+    cycles.take_while(|own| *own < root.open()).any(|own| !is_live(own))
 }
 
 /// Names that are told at once.

@@ -190,6 +190,7 @@ fn to_wire(command: &Command) -> wire::Command {
                 changed_meters: changed_meters.iter().map(ToString::to_string).collect(),
                 dropped_waves: waves.dropped.iter().map(ToString::to_string).collect(),
                 waves_going_live: waves.going_live.iter().map(ToString::to_string).collect(),
+                waves_going_shadow: waves.going_shadow.iter().map(ToString::to_string).collect(),
                 keeps_prices: waves.keeps_prices,
                 holds: *holds,
             })
@@ -314,6 +315,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             waves: Box::new(WaveChange {
                 dropped: waves(&hold.dropped_waves)?,
                 going_live: waves(&hold.waves_going_live)?,
+                going_shadow: waves(&hold.waves_going_shadow)?,
                 keeps_prices: hold.keeps_prices,
             }),
             holds: hold.holds,

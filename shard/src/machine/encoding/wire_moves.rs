@@ -53,6 +53,8 @@ pub struct HoldCatalogue {
     pub waves_going_live: Vec<String>,
     #[prost(bool, tag = "63")]
     pub keeps_prices: bool,
+    #[prost(string, repeated, tag = "64")]
+    pub waves_going_shadow: Vec<String>,
 }
 
 /// A catalogue version that is about to come into force.

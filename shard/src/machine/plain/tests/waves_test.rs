@@ -79,7 +79,10 @@ fn a_rollback_returns_only_cycles_without_a_bill_to_shadow() {
     node.shard.ok(Command::Cut { root: account(&names[3]), cycle: cycle("2024-09"), manual: true });
     node.settle();
 
-    set_waves(&mut node, "2024-09", json!({ "pilot": "shadow", "rest": "shadow" })).unwrap();
+    // A real bill does not stand in the way of another cutover.
+    for state in ["shadow", "live", "shadow"] {
+        set_waves(&mut node, "2024-09", json!({ "pilot": state, "rest": state })).unwrap();
+    }
     push_all(&mut node, &names[..3], "2024-09", 2);
     node.close("2024-09");
     assert_eq!(announced(&mut node, &names, "2024-09"), [0, 2, 0, 1, 1]);
@@ -95,6 +98,8 @@ fn waves_that_would_leave_a_customer_unbilled_are_rejected() {
     let live = json!({ "pilot": "live", "rest": "shadow" });
     assert_eq!(set_waves(&mut node, "2024-09", live.clone()), Err(Reason::EffectiveTooEarly));
     assert_eq!(set_waves(&mut node, "2024-10", live), Ok(Done::Changed));
+    let stale = prices_changed("2024-11", "0.03", |own| own["waves"] = json!({ "pilot": "shadow", "rest": "shadow" }));
+    assert_eq!(node.shard.activate(stale, node.shard.index), Err(Reason::VersionConflict));
 
     // A document without the field keeps the wave, and an empty name removes it.
     for (rest, wave) in [(r#","groups":["g"]"#, Some("rest")), (r#","wave":"""#, None)] {

@@ -6,8 +6,9 @@ use prost::Message as _;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::money::Money;
+use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::base::wide::power_of_ten;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::contract::commitment::YEAR;
 use reckoner_shard::contract::document::ContractDocument;
@@ -162,19 +163,25 @@ impl<'a> OldCustomer<'a> {
         Ok(())
     }
 
-    /// What the replay has made of the closed cycles, where that differs from the old cluster. Amounts due are
-    /// compared, because the unrounded totals have changed with the rounding of taxes.
+    /// What the replay has made of the closed cycles, where that differs from the old cluster. The rounding of taxes
+    /// has changed since, so each cycle's amount due may be two minor units off.
     pub async fn differences(&self, client: &Client) -> Result<Vec<Mismatch>, Error> {
         let (state, mut amounts) = (CustomerState { client, customer: &self.hierarchy.root }, Amounts::new());
         for (key, amount) in state.balances(self.open).await?.iter().filter(|(key, _)| !key.is_over(self.open)) {
             amounts.extend(old_name(key).map(|name| (format!("balance {name}"), *amount)));
         }
+        let mut tolerances = Amounts::new();
         for cycle in self.cycles.cut.iter().filter_map(|own| CycleId::from_ordinal(own.cycle)) {
             for body in state.bills(cycle).await? {
-                amounts.entry(total_name(body.payer.as_str(), body.currency.as_str())).or_default().0 += body.payable.0;
+                let name = total_name(body.payer.as_str(), body.currency.as_str());
+                tolerances.entry(name.clone()).or_default().0 += 2 * power_of_ten(SCALE - body.currency.minor_unit());
+                amounts.entry(name).or_default().0 += body.payable.0;
             }
         }
-        Ok(mismatches(&self.amounts()?, &amounts))
+        let mut differences = mismatches(&self.amounts()?, &amounts);
+        differences
+            .retain(|own| tolerances.get(&own.name).is_none_or(|most| (own.source.0 - own.target.0).abs() > most.0));
+        Ok(differences)
     }
 
     /// Applies the versions for later cycles and the customer's own way of closing.

@@ -122,13 +122,17 @@ fn show_mismatches(differences: &[Mismatch], out: &Out) {
     }
 }
 
-/// The balances that can change the amount of a later bill. Those of one contract year are added up, because a
-/// correction at the source can have drawn on a credit in another month than the replay.
+/// The balances that can change the amount of a later bill. The payments for one charge are added up over its months
+/// and means, because a correction at the source can have drawn on a credit in another order than the replay.
 fn comparable(balances: BTreeMap<BalanceKey, Money>) -> Amounts {
     let mut amounts = Amounts::new();
     for (key, amount) in balances.into_iter().filter(|(key, _)| !key.is_valuation()) {
         let until = key.period.map_or_else(String::new, |own| format!(" until {}", own.until.date()));
-        amounts.entry(format!("{}{until}", BalanceKey { period: None, ..key })).or_default().0 += amount.0;
+        let name = match (key.paid(), &key.payer) {
+            (Some((charge, _)), Some(payer)) => format!("paid by {payer} for {charge}"),
+            _ => BalanceKey { period: None, ..key }.to_string(),
+        };
+        amounts.entry(name + &until).or_default().0 += amount.0;
     }
     amounts
 }

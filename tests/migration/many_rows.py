@@ -25,6 +25,14 @@ OTHER_HEADINGS = "".join(f",product/other{at}" for at in range(80))
 OTHER_CELLS = ',"$0.023 per GB, first 50 TB of storage used"' * 2 + ",US East (N. Virginia)" * 20 + "," * 58
 
 
+# With these options, `simulate` reads the report itself.
+COLUMNS = (
+    "--column account=lineItem/UsageAccountId --column service=lineItem/ProductCode --column id=identity/LineItemId "
+    "--column usage_type=lineItem/UsageType --column operation=lineItem/Operation --column region=product/region "
+    "--column quantity=lineItem/UsageAmount --column start=lineItem/UsageStartDate"
+)
+
+
 def write_files(folder: Path, rows: int) -> int:
     """Returns the line of the row with the wrong cent."""
     draw, wrong = random.Random(1), rows // 2
@@ -70,13 +78,15 @@ def main() -> None:
         ratios = []
         for _ in range(3):
             simulate = measure(binary, folder, f"simulate --usage usage.csv {files}")
+            same_file = measure(binary, folder, f"simulate --usage bill.csv {COLUMNS} {files}")
             compare = measure(binary, folder, f"compare --theirs bill.csv {files}")
             findings = json.loads((folder / "out.json").read_text())["findings"]
             if [(own["cause"], own["row"]) for own in findings] != [("arithmetic", wrong)]:
                 raise SystemExit(f"the wrong cent is in row {wrong}, but the findings are {findings[:3]}")
             print("compare {:.2f} s, {:.0f} MiB; simulate {:.2f} s, {:.0f} MiB".format(*compare, *simulate))
-            ratios.append(compare[0] / simulate[0])
-        print(f"the median ratio of CPU time is {statistics.median(ratios):.2f}")
+            ratios.append((compare[0] / same_file[0], compare[0] / simulate[0]))
+        same, narrow = (statistics.median(own) for own in zip(*ratios, strict=True))
+        print(f"median ratio of CPU time: {same:.2f} to simulate on the report, {narrow:.2f} on the usage file")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 22] = [
+const FILES: [&str; 23] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -28,6 +28,7 @@ const FILES: [&str; 22] = [
     "receivables.proto",
     "collection.proto",
     "migration.proto",
+    "sellers.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

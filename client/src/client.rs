@@ -14,6 +14,7 @@ mod payments;
 mod profiles;
 mod receivables;
 mod reports;
+mod sellers;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -76,7 +76,15 @@ fn the_credit_notes_of_a_whole_bill_clear_its_receivable_and_every_tax_account()
     for bill in bills.take(40) {
         let unit = 10_i128.pow(12 - bill.currency.minor_unit());
         let (payer, amount) = (bill.payer.clone(), Money((bill.payable.0 / unit / 7 + 1) * unit));
-        let asked = Refund { payer, number: 1, amount, reason: String::new(), reference: String::new(), line: None };
+        let asked = Refund {
+            payer,
+            number: 1,
+            amount,
+            reason: String::new(),
+            reference: String::new(),
+            line: None,
+            service: None,
+        };
 
         // The first credit note is for one line, if the bill has one that can be credited by itself.
         let (mut documents, mut line) =

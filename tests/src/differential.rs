@@ -220,6 +220,7 @@ impl DifferentialTest {
             cycle: name,
             bills,
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings: postings(&bodies),
             run,
             archive,

@@ -50,8 +50,15 @@ impl Journal {
     pub fn credit(&mut self, position: usize, amount: Money) {
         let (bill, (reason, reference)) = (&self.documents[position], Default::default());
         let others = self.of_cycle(bill).filter(|at| *at != position).map(|at| self.documents[at].clone());
-        let asked =
-            Refund { payer: bill.payer.clone(), number: position as u64 + 1, amount, reason, reference, line: None };
+        let asked = Refund {
+            payer: bill.payer.clone(),
+            number: position as u64 + 1,
+            amount,
+            reason,
+            reference,
+            line: None,
+            service: None,
+        };
         self.book(refund(bill, &Vec::from_iter(others), &self.balances, &asked).as_slice());
     }
 

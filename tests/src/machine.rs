@@ -162,6 +162,7 @@ impl Machine {
             cycle,
             bills,
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings,
             run: None,
             archive: hash,

@@ -177,6 +177,7 @@ impl DifferentialTest {
             reason: "drawn".to_owned(),
             reference: format!("r-{}", self.refunds.len()),
             line: None,
+            service: None,
         };
         let run =
             Command::StartBillingRun { root: id.clone(), cycle: cycle_id(cycle), cause: Cause::Refund(asked.clone()) };
@@ -253,6 +254,7 @@ impl DifferentialTest {
             cycle: cycle_id(cycle),
             bills,
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings,
             run: Some(index),
             archive: None,

@@ -44,7 +44,9 @@ pub use customers::{accounts, catalogue, diff, documents, import, schema, subscr
 pub use invoicing::{against, bill_table, bills, close, export, numbers, printed, simulate, verify};
 pub use metering::{consume, push, push_arguments, usage};
 pub use receivables::reports::ReceivablesCommand;
-pub use receivables::{bank, endpoints, events, instruments, journal, mail, payer_books, payments, signals, work};
+pub use receivables::{
+    bank, endpoints, events, instruments, journal, mail, payer_books, payments, sellers, signals, work,
+};
 
 mod connect;
 pub mod output;
@@ -205,6 +207,9 @@ pub enum Command {
     /// Report open invoices, ageing and revenue over all customers
     #[command(subcommand)]
     Receivables(receivables::reports::ReceivablesCommand),
+    /// List the sales of marketplace sellers
+    #[command(subcommand)]
+    Sellers(sellers::SellersCommand),
     /// List and retry the emails to customers that could not be sent
     #[command(subcommand)]
     Mail(mail::MailCommand),
@@ -306,6 +311,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Receivables(command) => receivables::reports::run(command, globals, &out).await,
         Command::Mail(command) => mail::run(command, globals, &out).await,
         Command::Work(command) => work::run(command, globals, &out).await,
+        Command::Sellers(command) => sellers::run(command, globals, &out).await,
         Command::Events(command) => events::run(command, globals, &out).await,
         Command::Signals(command) => signals::run(command, globals, &out).await,
         Command::Endpoints(command) => endpoints::run(command, globals, &out).await,

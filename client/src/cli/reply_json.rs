@@ -85,3 +85,14 @@ impl Serialize for proto::Endpoint {
         endpoint.serialize(serializer)
     }
 }
+
+impl Serialize for proto::Sale {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Sale { buyer, bill, service, offer, sale, collected, change, currency, changed_at_ns } = self;
+        json!({
+            "buyer": buyer, "bill": bill, "service": service, "offer": offer, "sale": sale, "collected": collected,
+            "change": change, "currency": currency, "changed_at": Timestamp(*changed_at_ns),
+        })
+        .serialize(serializer)
+    }
+}

@@ -11,6 +11,8 @@ calls! {
     invoices:
     /// Cancels a bill with a credit note and reissues it, or previews that. Idempotent.
     void = VOID(VoidRequest) -> IssuedReply at customer;
+    /// Issues a credit note for the charges of one service on a bill. Idempotent by its reference.
+    refund_service = REFUND_SERVICE(RefundServiceRequest) -> CloseReply at customer;
     /// Issues or previews a one-off invoice. Idempotent by its reference.
     create_invoice = CREATE(CreateInvoiceRequest) -> IssuedReply at customer;
     /// A page of the closed cycles that have usage without a charge.

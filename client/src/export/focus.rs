@@ -109,7 +109,7 @@ pub fn cost_and_usage(invoice: &Invoice, charges: &[Charge<'_>], commitments: &B
     let (body, issuer) = (&invoice.body, invoice.seller.issuer.name.as_str());
     let mut shared = of_bill(invoice, COST_AND_USAGE);
     shared.set("BillingAccountName", invoice.payer_name()).set("BillingAccountType", "Payer");
-    shared.set("ServiceProviderName", issuer).set("HostProviderName", issuer).set("x_Customer", body.root.as_str());
+    shared.set("HostProviderName", issuer).set("x_Customer", body.root.as_str());
     shared.set(
         "ChargeClass",
         matches!(&*invoice.kind, "correction" | "refund" | "void" | "reissue").then_some("Correction"),
@@ -123,6 +123,7 @@ pub fn cost_and_usage(invoice: &Invoice, charges: &[Charge<'_>], commitments: &B
         row.set("ChargeCategory", format!("{:?}", charge.category)).set("ChargeFrequency", frequency_of(charge));
         row.set("ChargeDescription", charge.line.map_or_else(str::to_owned, |line| invoice.describe(line)));
         row.set("ChargePeriodStart", time.from).set("ChargePeriodEnd", time.until);
+        row.set("ServiceProviderName", invoice.seller.seller_of(service).map_or(issuer, |seller| seller.as_str()));
         row.set("ServiceName", invoice.seller.service(service)).set("ServiceCategory", category);
         row.set("ServiceSubcategory", format!("Other ({category})"));
         row.set("InvoiceDetailId", detail_id(invoice, charge.category, service));

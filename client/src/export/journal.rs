@@ -11,6 +11,7 @@ use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
 use super::prepayments::{Credits, revalue, valued_prepayments};
+use super::sellers::take_sales;
 use crate::error::Error;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, summary, voided_bill};
@@ -36,8 +37,8 @@ pub fn transaction(invoice: &Invoice, dialect: Dataset, used: &mut BTreeSet<Stri
     Ok(text + "\n")
 }
 
-/// The postings that stand against a bill's receivable: income by service, taxes, prepayments. A prepayment keeps the
-/// currency of its purchase.
+/// The postings that stand against a bill's receivable: income by service, taxes, prepayments and sellers. A prepayment
+/// keeps the currency of its purchase.
 pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money, Currency)>, Error> {
     if let Some(voided) = voided_bill(invoice) {
         return Ok(income_split(voided)?
@@ -56,12 +57,16 @@ pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money, Currency)>,
         sums.entry(SumKind::Prepayment).or_default().0 -= amount.0;
         sums.entry(SumKind::Service(service)).or_default().0 += amount.0 - net.0;
     }
+    let of_sellers = take_sales(invoice, &mut sums)?;
     let mut credits: Credits = sums.into_iter().map(|(kind, amount)| ((invoice.body.currency, kind), amount)).collect();
     revalue(invoice, &mut credits)?;
 
     let sums = credits.into_iter().filter(|(_, amount)| !amount.is_zero());
     let component = if invoice.body.machine == FIRST_MACHINE { ascii_component } else { component };
-    Ok(sums.map(|((currency, kind), amount)| (account_of(&kind, component), -amount, currency)).collect())
+    Ok(sums
+        .map(|((currency, kind), amount)| (account_of(&kind, component), -amount, currency))
+        .chain(of_sellers)
+        .collect())
 }
 
 /// What a refund pays back of each prepayment that was not used yet, with the service of its purchase. Prepayments

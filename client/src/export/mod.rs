@@ -14,4 +14,5 @@ pub(crate) mod partitions;
 mod plain;
 mod prepayments;
 pub mod run;
+mod sellers;
 pub mod table;

@@ -41,6 +41,8 @@ pub struct TokenDocument {
     #[serde(default)]
     producers: Vec<String>,
     #[serde(default)]
+    services: Vec<String>,
+    #[serde(default)]
     documents: Vec<String>,
     #[serde(default)]
     networks: Vec<String>,
@@ -94,6 +96,7 @@ impl TokenDocument {
             roles: self.roles.iter().map(|role| *role as i32).collect(),
             customers: self.customers.clone(),
             producers: self.producers.clone(),
+            services: self.services.clone(),
             documents: self.documents.clone(),
             networks: self.networks.clone(),
             calls_per_second: self.calls_per_second,

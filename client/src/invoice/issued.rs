@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::calendar::Calendar;
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::party::{BillToDocument, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument};
 use reckoner_shard::base::time::{DAY, Period, Timestamp};
@@ -92,6 +93,11 @@ impl Seller {
         self.services.get(id).and_then(|own| own.name.as_deref()).unwrap_or(id)
     }
 
+    /// The marketplace seller of a service. `None` for the issuer's own services.
+    pub fn seller_of(&self, service: &str) -> Option<&AccountId> {
+        self.services.get(service)?.seller.as_ref()
+    }
+
     /// The display name of a SKU or a fee.
     pub(super) fn product<'s>(&'s self, id: &'s str) -> &'s str {
         self.names.get(id).map_or(id, String::as_str)
@@ -130,7 +136,7 @@ impl Invoice {
     }
 
     /// The exchange rate of the bill, or of the bill that it credits.
-    pub(super) fn exchange(&self) -> Option<&Exchange> {
+    pub(crate) fn exchange(&self) -> Option<&Exchange> {
         self.body.exchange.as_ref().or_else(|| self.refunds.as_ref()?.body.exchange.as_ref())
     }
 

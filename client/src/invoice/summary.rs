@@ -118,7 +118,7 @@ fn add(sums: &mut Vec<Sum>, sum: Sum) {
 }
 
 /// `is_credit`: the line belongs to a credit note, or moves one.
-fn sum_of(invoice: &Invoice, line: &Line, is_credit: bool) -> SumKind {
+pub(crate) fn sum_of(invoice: &Invoice, line: &Line, is_credit: bool) -> SumKind {
     match (kind_of(line), &line.source) {
         (LineKind::Tax, Source::Clause { text, .. }) => SumKind::Tax(text.to_string(), line.rate.unwrap_or_default()),
         (LineKind::Credit, _) => SumKind::Credits,

@@ -627,6 +627,8 @@ export interface PartiesReply {
   issuer: string;
   /** The customer's name, or the customer's ID if no name is set. */
   name: string;
+  /** Whether the customer is a marketplace seller, which means that its catalogue has a meter for proceeds. */
+  is_seller: boolean;
 }
 
 /** One payer's totals for a billing cycle. */
@@ -1525,6 +1527,11 @@ export interface Grant {
   calls_per_second: number;
   /** The maximum number of usage records per second, enforced separately on each node. */
   records_per_second: number;
+  /**
+   * Restricts the token to sending usage rows and events for these services, as a marketplace seller does. A
+   * trailing `*` matches any text. Such a token can have only the `producer` role.
+   */
+  services: Array<string>;
 }
 
 /** An API token, without its secret. */
@@ -1581,6 +1588,11 @@ export interface GrantInput {
   calls_per_second?: number;
   /** The maximum number of usage records per second, enforced separately on each node. */
   records_per_second?: number;
+  /**
+   * Restricts the token to sending usage rows and events for these services, as a marketplace seller does. A
+   * trailing `*` matches any text. Such a token can have only the `producer` role.
+   */
+  services?: Array<string>;
 }
 
 /** A list of tokens. */
@@ -2217,6 +2229,50 @@ export interface MailReply {
   verdict: string;
 }
 
+/** What one bill charges for one service of a seller, at the end of the date range. Amounts are without tax. */
+export interface Sale {
+  /** The ID of the buying customer. */
+  buyer: string;
+  /** The ID of the bill, such as `acme-0001`. */
+  bill: string;
+  /** The seller's service. */
+  service: string;
+  /** The offer of the buyer's agreement. */
+  offer: string;
+  /** The amount of the sale, less its credit notes. */
+  sale: Decimal;
+  /** The part of the sale that the buyer has paid. */
+  collected: Decimal;
+  /** The change of `collected` within the date range. It is negative after a refund or a returned payment. */
+  change: Decimal;
+  /** The currency of the buyer's catalogue. */
+  currency: string;
+  /** The time of the last change within the date range. */
+  changed_at: Instant;
+}
+
+/** A page of sales. */
+export interface ListSalesReply {
+  /** The sales on this page, in no particular order. */
+  sales: Array<Sale>;
+  /** The token for requesting the next page. Empty on the last page. */
+  next_page_token: string;
+}
+
+/** A buyer's agreement to be charged for a seller's service. */
+export interface Agreement {
+  /** The seller's service. */
+  service: string;
+  /** The class of the offer, which selects the seller's commission. */
+  offer: string;
+}
+
+/** A buyer's agreements. */
+export interface ListAgreementsReply {
+  /** The agreements, ordered by service. */
+  agreements: Array<Agreement>;
+}
+
 /** Every call of /v1 that has one JSON response. */
 export class Api {
   readonly #call: Call;
@@ -2654,6 +2710,27 @@ export class Api {
     reference?: string;
   } = {}): Promise<CloseReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/bills/${number}/lines/${line}/refunds`, body: options });
+  }
+
+  /**
+   * Issues a credit note for the charges of one service on a bill, with their tax. If nothing of them remains to
+   * credit, the response contains no bill. Requests with the same `reference` are idempotent. Roles: billing.
+   */
+  async invoicesRefundService(customer: string | number, number: string | number, service: string | number, options: {
+    /**
+     * Decimal amount to credit, with tax and in the bill's currency. It must be positive and have no more decimal
+     * places than the currency. Defaults to all of the service's charges that have not been credited yet.
+     */
+    amount?: Quantity;
+    /** A human-readable reason for the credit note. */
+    reason?: string;
+    /**
+     * An idempotency key that identifies this credit note among the credit notes for the same bill. Defaults to
+     * `reason`.
+     */
+    reference?: string;
+  } = {}): Promise<CloseReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/bills/${number}/services/${service}/refunds`, body: options });
   }
 
   /**
@@ -3812,5 +3889,28 @@ export class Api {
   /** Removes an email from the list of failures without sending it. Idempotent. Roles: billing. */
   async collectionDismissMail(event: string | number): Promise<MailReply> {
     return this.#call({ verb: "DELETE", path: path`/v1/mail/failures/${event}` });
+  }
+
+  /**
+   * Lists a seller's sales that were billed or changed in a date range. A page can be empty even if more pages
+   * follow. Roles: reader, billing, auditor, customer.
+   */
+  async sellersListSales(customer: string | number, options: {
+    /** The first day to include, in UTC, such as `2026-10-01`. Defaults to the beginning. */
+    from?: string;
+    /** The first day to leave out, in UTC. Defaults to no end. */
+    until?: string;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListSalesReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/sales`, query: options });
+  }
+
+  /** Lists the services of sellers that a buyer has agreed to be charged for. Roles: reader, billing, auditor. */
+  async sellersListAgreements(customer: string | number, options: {
+    /** The time at which the agreements apply. Defaults to now. */
+    at?: Instant | Date;
+  } = {}): Promise<ListAgreementsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/agreements`, query: options });
   }
 }

@@ -169,6 +169,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::collection::service(collection::CollectionService(context.clone())),
         rpc::receivables::service(reports::receivables::ReceivablesService(context.clone())),
+        rpc::sellers::service(super::receivables::sellers::SellersService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),

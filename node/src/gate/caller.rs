@@ -9,6 +9,7 @@ use reckoner_client::proto::{Grant, Role, Token};
 use reckoner_shard::account::directory::hide_owners;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::billing::sales::{COMMISSION, MARKETPLACE, PROCEEDS};
 use tokio::sync::Semaphore;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Status};
@@ -126,6 +127,39 @@ impl Caller {
         !self.grant().customers.is_empty()
     }
 
+    /// Whether it is held to some services, as a marketplace seller is.
+    pub fn is_sellers(&self) -> bool {
+        !self.grant().services.is_empty()
+    }
+
+    /// Checks the service and the usage type of a record.
+    pub fn check_service(&self, service: &str, usage_type: &str) -> Result<(), Refusal> {
+        let own = &self.grant().services;
+        let detail = if !allows(own, service) {
+            format!("{} may send usage only for service {}, not for '{service}'", self.name(), own.join(", "))
+        } else if (self.is_confined() || self.is_sellers())
+            && service == MARKETPLACE
+            && [PROCEEDS, COMMISSION].contains(&usage_type)
+        {
+            // A seller could otherwise write its own payout.
+            format!("a restricted token may not send a seller's {usage_type}; Reckoner counts them when buyers pay")
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::new(Reason::UnknownMeter, detail))
+    }
+
+    /// Producers are shared by all services, so a seller's numbered rows and restated totals need its own.
+    pub fn check_own_producers(&self) -> Result<(), ApiError> {
+        if self.is_sellers() && self.grant().producers.is_empty() {
+            return Err(ApiError::forbidden(
+                "this token is restricted to specific services, so it can send only records with an `id`; for sequence \
+                 numbers and restated totals, use a token that is also restricted to specific producers",
+            ));
+        }
+        Ok(())
+    }
+
     pub fn may_see(&self, customer: &str) -> bool {
         allows(&self.grant().customers, customer)
     }
@@ -151,6 +185,7 @@ impl Caller {
 
     /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
     pub fn check_numbering(&self) -> Result<(), ApiError> {
+        self.check_own_producers()?;
         let next = "give each usage record an `id` instead of a sequence number, or use a token that is also \
             restricted to specific producers";
         let shared = || {

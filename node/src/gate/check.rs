@@ -40,6 +40,9 @@ const GUESSERS_MAX: usize = 10_000;
 /// How long a node asks for the latest tokens before it says that it cannot tell.
 const LATEST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The calls of a token that is restricted to services. Others would show it the buyers and prices of other sellers.
+const OPEN_TO_SELLERS: [&str; 4] = ["Usage.PushRows", "Usage.OpenProducer", "Access.WhoAmI", "Cluster.Routes"];
+
 /// One for each node.
 pub struct Gate {
     pub context: Arc<Context>,
@@ -277,6 +280,10 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
             "the token is restricted to documents of kind {}, so it cannot move money",
             kinds.join(", ")
         ));
+    }
+    if caller.is_sellers() && !OPEN_TO_SELLERS.contains(&call.name.as_str()) {
+        let next = "send usage to /v1/events, /v1/usage or /v1/aws-marketplace";
+        return forbidden(format!("the token is restricted to specific services; {next}"));
     }
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {
         let next = if call.name.starts_with("Usage.") { "; send usage to /v1/events or /v1/usage" } else { "" };

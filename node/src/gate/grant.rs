@@ -37,6 +37,7 @@ pub fn excess(own: &Grant, other: &Grant) -> Option<&'static str> {
         ("roles", other.roles().all(has)),
         ("customers", list(&own.customers, &other.customers)),
         ("producers", list(&own.producers, &other.producers)),
+        ("services", list(&own.services, &other.services)),
         ("documents", list(&own.documents, &other.documents)),
         ("networks", own.networks.is_empty() || (!other.networks.is_empty() && networks(other).all(is_within))),
         ("calls_per_second", rate(own.calls_per_second, other.calls_per_second)),
@@ -53,8 +54,15 @@ pub fn check(grant: &Grant) -> Result<(), String> {
             .to_owned());
     }
     let is_bad = |name: &&String| name.is_empty() || name.strip_suffix('*').unwrap_or(name).contains('*');
-    if let Some(bad) = grant.customers.iter().chain(&grant.producers).find(is_bad) {
+    if let Some(bad) = grant.customers.iter().chain(&grant.producers).chain(&grant.services).find(is_bad) {
         return Err(format!("'{bad}' is not a valid name or pattern; * is allowed only at the end"));
+    }
+    if !grant.services.is_empty() && grant.roles().any(|role| role != Role::Producer) {
+        return Err(
+            "a token that is restricted to services can have only the `producer` role; give a seller a link to its \
+                    page for its sales and statements"
+                .to_owned(),
+        );
     }
     if let Some(bad) = grant.documents.iter().find(|kind| !KINDS.contains(&kind.as_str())) {
         return Err(format!("'{bad}' is not a document kind; the kinds are {}", KINDS.join(", ")));

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 53] = [
+const TABLE: [(&str, Confinement, &str); 55] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
@@ -43,6 +43,7 @@ const TABLE: [(&str, Confinement, &str); 53] = [
     ("PRBA", Open, "Documents.Blob"),
     ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Invoices.RefundLine Invoices.Void Invoices.Create Invoices.DismissUnpriced"),
+    ("B", ByCustomer, "Invoices.RefundService"),
     ("RBA", Closed, "Invoices.ListUnpriced"),
     ("B", ByCustomer, "Offboarding.End Offboarding.Delete Offboarding.Erase"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
@@ -70,7 +71,8 @@ const TABLE: [(&str, Confinement, &str); 53] = [
     ("O", Closed, "Cluster.SwitchDemoNode"),
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit"),
-    ("RBAC", ByCustomer, "Payments.ListPayers"),
+    ("RBAC", ByCustomer, "Payments.ListPayers Sellers.ListSales"),
+    ("RBA", ByCustomer, "Sellers.ListAgreements"),
     ("BC", ByCustomer, "Payments.Pay"),
     ("B", ByCustomer, "Payments.SetPayer Payments.PutInstrument Payments.RemoveInstrument Payments.PutHold"),
     ("B", ByCustomer, "Payments.RemoveHold Payments.Receive Payments.PayBack Payments.ReportPayment"),

@@ -46,9 +46,7 @@ pub async fn push(
     }
     caller.check_numbering()?;
     let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
-    if caller.is_confined() {
-        refuse_foreign(context, caller, &mut rows).await?;
-    }
+    refuse_foreign(context, caller, &mut rows).await?;
     rows::check_texts(context, &mut rows).await?;
     rows::push(context, producer, epoch, &rows).await
 }
@@ -62,15 +60,14 @@ pub async fn restate(
     bytes: usize,
 ) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
     caller.check_producer(producer)?;
+    caller.check_own_producers()?;
     let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
     // A total without one of its rows would be too low.
     let fault = |row: &Row| row.record.as_ref().err().or(row.unless_unique.as_ref()).cloned();
     if let Some((at, refusal)) = rows.iter().enumerate().find_map(|(at, row)| Some((at, fault(row)?))) {
         return Err(ApiError::invalid(format!("row {at}: {}; no total was restated", refusal.detail)));
     }
-    if caller.is_confined() {
-        refuse_foreign(context, caller, &mut rows).await?;
-    }
+    refuse_foreign(context, caller, &mut rows).await?;
 
     let mut list = TotalList::default();
     let places: Vec<_> = rows.into_iter().map(|row| row.record.and_then(|record| list.add(record))).collect();
@@ -89,11 +86,24 @@ pub async fn count(
     buffer: RecordBuffer,
     bytes: usize,
 ) -> Result<IntakeResult, ApiError> {
+    let is_by_service = caller.is_sellers() && caller.grant().producers.is_empty();
+    count_in(context, caller, (records, buffer), (bytes, is_by_service)).await
+}
+
+/// The same. With `is_by_service` each service has its own ids, so that a seller cannot use up those of another.
+pub async fn count_in(
+    context: &Arc<Context>,
+    caller: &Caller,
+    (records, buffer): (&mut dyn Records, RecordBuffer),
+    (bytes, is_by_service): (usize, bool),
+) -> Result<IntakeResult, ApiError> {
     let _permit = context.admission_of_rows.admit(records.count() as u32, bytes, None)?;
     let may_see = |customer: &str| caller.may_see(customer);
+    let check_service = |service: &str, usage_type: &str| caller.check_service(service, usage_type);
     let access = Access {
         customers: caller.is_confined().then_some(&may_see),
         producers: &|producer| caller.check_producer(producer).is_ok(),
+        services: (caller.is_confined() || caller.is_sellers()).then_some(&check_service),
     };
     let intake = Intake::prepare(context, records, buffer, access).await?;
     let producers = intake.producers();
@@ -106,11 +116,22 @@ pub async fn count(
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
     producers.into_iter().try_for_each(|producer| caller.check_producer(producer))?;
-    intake.count().await
+    if is_by_service { intake.by_service() } else { intake }.count().await
 }
 
+/// Rejects the rows of other services and customers than the caller's.
 /// The directory is asked afresh: a cache would let a former owner send usage for an account that has moved.
 async fn refuse_foreign(context: &Arc<Context>, caller: &Caller, rows: &mut [Row]) -> Result<(), ApiError> {
+    for row in rows.iter_mut() {
+        if let Some(Err(refusal)) =
+            row.record.as_ref().ok().map(|own| caller.check_service(&own.service, &own.usage_type))
+        {
+            row.record = Err(refusal);
+        }
+    }
+    if !caller.is_confined() {
+        return Ok(());
+    }
     let accounts: BTreeSet<&AccountId> =
         rows.iter().flat_map(|row| &row.record).map(|record| &record.account).collect();
     let accounts: Vec<AccountId> = accounts.into_iter().cloned().collect();

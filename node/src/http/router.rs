@@ -16,7 +16,7 @@ use tracing::Instrument as _;
 use super::accept::bill_format;
 use super::body::{self, JSON};
 use super::problem::Problem;
-use super::{changes, events, transcode, usage};
+use super::{aws_marketplace, changes, events, transcode, usage};
 use crate::base::error::ApiError;
 use crate::base::logging;
 use crate::base::net::Peer;
@@ -31,15 +31,18 @@ enum Handler {
     Contract(&'static Call, &'static Route),
     Events,
     Rows,
+    AwsMarketplace,
     Changes,
     OpenApi,
     Authority,
 }
 
 /// The paths that have code of their own.
-const BY_HAND: [(&str, &str, Handler); 5] = [
+const BY_HAND: [(&str, &str, Handler); 7] = [
     ("POST", "/v1/events", Handler::Events),
     ("POST", "/v1/usage", Handler::Rows),
+    ("POST", "/v1/aws-marketplace", Handler::AwsMarketplace),
+    ("POST", "/v1/aws-marketplace/", Handler::AwsMarketplace),
     ("GET", "/v1/changes", Handler::Changes),
     ("GET", "/v1/openapi.json", Handler::OpenApi),
     ("GET", "/v1/authority", Handler::Authority),
@@ -79,13 +82,18 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         Handler::Contract(call, _) => (call.name.as_str(), Some(call)),
         Handler::Events => ("Usage.Events", Some(Call::named("Usage.PushRows"))),
         Handler::Rows => ("Usage.Rows", Some(Call::named("Usage.PushRows"))),
+        Handler::AwsMarketplace => ("Usage.BatchMeterUsage", Some(Call::named("Usage.PushRows"))),
         // Each topic is admitted as the call that it stands for.
         Handler::Changes => ("Changes", None),
     };
 
     let (gate, begun, span) = (&door.gate, Instant::now(), logging::span_of(name, &parts.headers));
+    let is_aws = matches!(handler, Handler::AwsMarketplace);
     let caller = match (parts.extensions.get::<Peer>(), call) {
         (None, _) => Err(ApiError::unauthenticated("the connection has no peer information")),
+        (Some(peer), Some(call)) if is_aws => {
+            gate.enter(peer, &aws_marketplace::credentials(&parts.headers), call).await
+        }
         (Some(peer), Some(call)) => gate.enter(peer, &parts.headers, call).await,
         (Some(peer), None) => gate.identify(peer, &parts.headers, name).await,
     };
@@ -94,7 +102,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         Err(error) => Err(error.clone().into()),
     };
     gate.count(name, caller.as_ref().ok(), answer.as_ref().map_or_else(|problem| &*problem.reason, |_| "ok"), begun);
-    answer.unwrap_or_else(Problem::into_response)
+    answer.unwrap_or_else(if is_aws { aws_marketplace::error_response } else { Problem::into_response })
 }
 
 async fn carry_out(
@@ -109,6 +117,7 @@ async fn carry_out(
         Handler::Contract(call, route) => transcode::answer(gate, caller, (call, route), parts, body).await,
         Handler::Events => events::push(&gate.context, caller, parts, body).await,
         Handler::Rows => usage::push(&gate.context, caller, parts, body).await,
+        Handler::AwsMarketplace => aws_marketplace::meter(&gate.context, caller, parts, body).await,
         Handler::Changes => changes::open(gate, &door.watches, caller.clone(), parts).await,
         Handler::OpenApi | Handler::Authority => unreachable!("these need no caller"),
     }

@@ -15,11 +15,13 @@ use reckoner_shard::billing::codec;
 use reckoner_shard::billing::cycle::{Cycles, Late, post};
 use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund_under;
+use reckoner_shard::billing::sales::Sale;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource, RunDocuments};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
 
 use crate::base::workers;
@@ -252,6 +254,20 @@ pub fn refunded(
     let earlier =
         earlier.into_iter().map(|hash| body(resources, view, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
     Ok(refund_under(machine, &body(resources, view, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
+}
+
+/// The sales of marketplace sellers on some documents, each with the position of its document.
+pub fn sales(resources: &Resources, view: &View, bodies: &[BillBody]) -> Result<Vec<(u32, Sale)>, FoldUnavailable> {
+    let mut sales = Vec::new();
+    for (at, own) in (0..).zip(bodies) {
+        let hash = own.catalogue.hash;
+        let catalogue = resources.catalogues.catalogue(&hash).ok_or(FoldUnavailable::Catalogue(hash))?;
+        let credited = own.refund.as_ref().filter(|_| catalogue.has_sellers() && own.currency != catalogue.currency);
+        let credited = credited.map(|refund| body(resources, view, &own.root, own.cycle, refund.body)).transpose()?;
+        let exchange = credited.and_then(|bill| bill.exchange);
+        sales.extend(view.sales_of(own, &catalogue, exchange.as_ref()).into_iter().map(|sale| (at, sale)));
+    }
+    Ok(sales)
 }
 
 /// A bill's body from this node's disk.

@@ -375,7 +375,7 @@ fn fold(
         }
     };
 
-    let (run, postings) = (task.run, postings(&bodies));
+    let (run, postings, sales) = (task.run, postings(&bodies), billing::sales(resources, view, &bodies)?);
     let mut bills: Vec<(BillHash, Money)> = Vec::with_capacity(bodies.len());
     for body in bodies {
         let bytes = codec::encode(&body);
@@ -393,8 +393,18 @@ fn fold(
         let hash = *blake3::hash(&archive).as_bytes();
         keep(archive, hash)
     });
-    let billed =
-        BilledRoot { root: root.clone(), cycle, bills, payables, postings, run, archive, unpriced, failure: None };
+    let billed = BilledRoot {
+        root: root.clone(),
+        cycle,
+        bills,
+        payables,
+        sales,
+        postings,
+        run,
+        archive,
+        unpriced,
+        failure: None,
+    };
     if let Err(why) = check_size(&billed) {
         contents.truncate(from);
         tracing::error!(%root, %cycle, why, "bills cannot be computed");
@@ -407,7 +417,8 @@ fn fold(
 fn check_size(billed: &BilledRoot) -> Result<(), String> {
     let (bills, postings) = (billed.bills.len(), billed.postings.len());
     let command = || Command::Billed { slot: slot_of(billed.root.as_str()), roots: vec![billed.clone()] };
-    let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
+    let bytes =
+        if bills + postings + billed.sales.len() < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
     if bytes > BILLED_BYTES_MAX {
         return Err(format!(
             "the result of the customer's {bills} bills is too large to store ({bytes} bytes, limit \
@@ -426,10 +437,20 @@ fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String>
 
 /// That a task has no bills, which a majority agrees on like on bills.
 fn failed(task: &FoldTask, why: String) -> FoldOutcome {
-    let (bills, payables, postings) = Default::default();
+    let (bills, payables, sales, postings) = Default::default();
     let (root, cycle, run) = (task.root.clone(), task.cycle, task.run);
-    let billed =
-        BilledRoot { root, cycle, bills, payables, postings, run, archive: None, unpriced: None, failure: Some(why) };
+    let billed = BilledRoot {
+        root,
+        cycle,
+        bills,
+        payables,
+        sales,
+        postings,
+        run,
+        archive: None,
+        unpriced: None,
+        failure: Some(why),
+    };
     FoldOutcome { digest: digest(&billed), billed, lacks_input: false }
 }
 
@@ -451,6 +472,10 @@ fn digest(billed: &BilledRoot) -> Hash {
     }
     bytes.signed(billed.run.map_or(-1, i128::from));
     bytes.bytes(hash_bytes(&billed.archive));
+    for (at, sale) in &billed.sales {
+        bytes.number(*at);
+        bytes.signed(sale.amount.0);
+    }
     // Another version of the program may say it in other words.
     bytes.number(billed.failure.is_some());
     *blake3::hash(&bytes).as_bytes()

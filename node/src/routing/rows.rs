@@ -81,7 +81,7 @@ pub async fn push(
     let producer = producer_in(producer)?;
     let Some(epoch) = epoch else {
         let (mut rows, buffer) = list_of(rows).of(producer);
-        let access = Access { customers: None, producers: &|_| true };
+        let access = Access { customers: None, producers: &|_| true, services: None };
         return Intake::prepare(context, &mut rows, buffer, access)
             .await?
             .count()

@@ -185,7 +185,7 @@ pub struct BillToDocument {
     pub e_invoice: Option<bool>,
 }
 
-/// The display name and category of a service, for invoices and exports.
+/// The display name, category and seller of a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -198,6 +198,10 @@ pub struct ServiceDocument {
     /// The service's category in FOCUS cost exports, such as `Storage` or `Networking`. Default: `Other`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub category: Option<String>,
+    /// The customer that sells this service through your marketplace, and earns what buyers pay for it. A buyer's
+    /// contract must list the service under `agreements`. Default: the service is your own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seller: Option<AccountId>,
 }
 
 impl IssuerDocument {

@@ -107,6 +107,9 @@ pub enum FreeMoney {
     NextBill,
     /// The cash is refunded automatically, the same way that it was paid.
     PayBack,
+    /// For marketplace sellers: the unapplied amount of credit documents, such as statements, is paid out to the
+    /// payer's first payment method. Other cash is kept for the next bill.
+    PayOut,
 }
 
 /// The spending alert for new customers.

@@ -363,6 +363,7 @@ impl<'a> Terms<'a> {
             group: group.map_or("", |group| group.as_str()),
             payer: draft.payer.as_str(),
             at: Timestamp(self.input.period().until.0 - 1),
+            has_seller: self.catalogue.seller_of(&charge.series.service).is_some(),
         }
     }
 

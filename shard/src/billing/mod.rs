@@ -29,6 +29,7 @@ pub mod draft;
 pub mod fold;
 pub mod input;
 pub mod pro_forma;
+pub mod sales;
 
 #[cfg(test)]
 pub(crate) mod case;

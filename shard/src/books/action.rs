@@ -13,10 +13,12 @@ use super::notify::mail::MailFailure;
 use super::notify::watch::{Measurement, WatchRule};
 use super::payer::{Hold, Purchase};
 use super::revenue::RevenueRow;
+use super::sales::totals::TotalAction;
 use super::storage::page::{PageId, StoredPayments};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::time::{CycleId, Timestamp};
+use crate::billing::sales::ListingKey;
 
 /// A change of one slot's books.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,6 +130,11 @@ pub enum SlotAction {
         after: u64,
         until: u64,
         rows: Vec<RevenueRow>,
+    },
+    /// A step in carrying a listing's collected total to its seller.
+    Total {
+        listing: ListingKey,
+        action: TotalAction,
     },
 }
 
@@ -276,7 +283,10 @@ impl BooksCommand {
     pub fn is_of_first_machine(&self) -> bool {
         use PayerAction::*;
         let action = match &self.action {
-            SlotAction::Mail { .. } | SlotAction::AddRevenue { .. } | SlotAction::DismissUnpriced { .. } => {
+            SlotAction::Mail { .. }
+            | SlotAction::Total { .. }
+            | SlotAction::AddRevenue { .. }
+            | SlotAction::DismissUnpriced { .. } => {
                 return false;
             }
             SlotAction::Payer { action, .. }
@@ -303,6 +313,7 @@ impl BooksCommand {
             | SlotAction::Watch { root, .. }
             | SlotAction::Observe { root, .. }
             | SlotAction::DismissUnpriced { root, .. } => Some(root),
+            SlotAction::Total { listing, action: TotalAction::Count { .. } } => Some(&listing.seller),
             _ => None,
         }
     }

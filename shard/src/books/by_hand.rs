@@ -353,8 +353,7 @@ impl Session<'_> {
         self.use_reference(reference)?;
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
-        let most =
-            if by_hand.is_some() { spare } else { self.payer.may_go_back(currency, self.payer.room_for_payments()) };
+        let most = if by_hand.is_some() { spare } else { self.may_be_sent(currency) };
         let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
         if amount.0.is_zero() || amount.0 > most {
             return Err(self.too_much_back(most, currency));
@@ -377,7 +376,7 @@ impl Session<'_> {
         (gone, currency): (Money, Currency),
     ) -> Result<(), Refusal> {
         let is_held = self.payer.held_until(self.today).is_some();
-        let most = if is_held { Money::ZERO } else { self.payer.may_go_back(currency, self.payer.room_for_payments()) };
+        let most = if is_held { Money::ZERO } else { self.may_be_sent(currency) };
         let wanted = wanted.map(|own| self.amount_in((own, Some(currency)))).transpose()?;
         let rest = wanted.map_or(most, |(own, _)| Money(own.0 - gone.0));
         if rest < Money::ZERO || rest > most {

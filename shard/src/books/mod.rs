@@ -21,5 +21,6 @@ pub mod journal;
 pub mod ledger;
 pub mod payer;
 pub mod revenue;
+pub mod sales;
 pub mod session;
 pub mod tasks;

@@ -205,18 +205,24 @@ impl Payer {
     /// Notes that a cycle gives back what earlier ones have charged. Answers these, and those that they had set off: a
     /// fee that has taken the place of another was paid, for the most part, with the bill of that one.
     pub(super) fn note_set_off(&mut self, cycle: CycleId, earlier: &[CycleId]) -> Box<[CycleId]> {
-        let mut all = earlier.to_vec();
-        for (later, before) in self.set_offs.iter().rev() {
-            if all.contains(later) && !all.contains(before) {
-                all.push(*before);
-            }
-        }
+        let all = self.cycles_behind(earlier);
 
         self.set_offs.extend(earlier.iter().map(|own| (cycle, *own)));
         self.set_offs.sort_unstable();
         self.set_offs.dedup();
         self.set_offs.drain(..self.set_offs.len().saturating_sub(SET_OFFS_MAX));
         all.into()
+    }
+
+    /// Some cycles, and those whose charges they have set off.
+    pub(super) fn cycles_behind(&self, cycles: &[CycleId]) -> Vec<CycleId> {
+        let mut all = cycles.to_vec();
+        for (later, before) in self.set_offs.iter().rev() {
+            if all.contains(later) && !all.contains(before) {
+                all.push(*before);
+            }
+        }
+        all
     }
 
     /// The bills that it was taken over with, and has not paid.

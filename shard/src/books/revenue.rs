@@ -14,6 +14,7 @@ use crate::base::packed::in_one_piece;
 use crate::base::time::{CycleId, Period};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
+use crate::billing::sales::is_proceeds;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
 
@@ -90,7 +91,8 @@ impl RevenueSums {
 
     /// Adds an issued bill or credit note. Its revenue is its amount payable without taxes, less the prepayments that
     /// it sells, plus those that it uses. The part that no line explains, such as rounding, belongs to no service.
-    pub fn add_bill(&mut self, body: &BillBody) {
+    /// The sales and the proceeds of marketplace sellers are no revenue.
+    pub fn add_bill(&mut self, body: &BillBody, has_seller: &dyn Fn(&str) -> bool) {
         let converted = |amount| match &body.exchange {
             Some(exchange) => exchange.converted(Money(amount)).unwrap_or_default().0,
             None => amount,
@@ -100,8 +102,10 @@ impl RevenueSums {
         for lines in body.lines.chunk_by(|one, next| service_of(one) == service_of(next)) {
             let lines_without_rounding = || lines.iter().filter(|line| line.kind() != LineKind::Rounding);
             let all: i128 = lines_without_rounding().map(|line| line.amount.0).sum();
-            let revenue: i128 =
-                lines_without_rounding().filter(|line| is_revenue(body, line)).map(|line| line.amount.0).sum();
+            let revenue: i128 = lines_without_rounding()
+                .filter(|line| is_revenue(body, line) && !has_seller(service_of(line)) && !is_proceeds(body, line))
+                .map(|line| line.amount.0)
+                .sum();
             rest -= converted(all);
             self.add(key, service_of(&lines[0]), [converted(revenue), 0]);
         }
@@ -125,7 +129,7 @@ impl RevenueSums {
                 LineKind::Discount | LineKind::Surcharge | LineKind::InPrices => periods.get(&line.item).copied(),
                 _ => fee_period(line),
             };
-            if let Some(period) = period {
+            if let Some(period) = period.filter(|_| !has_seller(service_of(line))) {
                 self.spread(body.currency, service_of(line), converted(line.amount.0), period);
             }
         }

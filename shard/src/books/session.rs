@@ -92,6 +92,11 @@ impl<'a> Session<'a> {
         Session { today: around.clock.today(), around, payer, events: Vec::new(), told }
     }
 
+    /// The books as the change has left them so far.
+    pub(crate) fn payer(&self) -> &Payer {
+        &self.payer
+    }
+
     pub(super) fn terms(&self) -> &'a PaymentTerms {
         self.payer.terms_of(self.around.terms)
     }

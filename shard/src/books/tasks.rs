@@ -43,6 +43,8 @@ pub enum Task<'p> {
     Terms(&'p str),
     /// Money should go back and cannot.
     Payback,
+    /// A payout has failed, or there is no payment method for it.
+    Payout,
 }
 
 impl Task<'_> {
@@ -175,6 +177,11 @@ impl Task<'_> {
                  --terms'"
                     .to_owned(),
             ),
+            Task::Payout => {
+                let detail = "a payout has failed, or the seller has no payment method for it; add one with 'instruments add', \
+                              and after a failure send the payout again with 'payments pay-back'";
+                ("payout", String::new(), detail.to_owned())
+            }
             Task::Payback => {
                 let detail = "unapplied cash could not be refunded; check the payer's bank account and disputes, then \
                               use 'payments pay-back'";
@@ -241,7 +248,13 @@ impl Payer {
             is_free && (self.has_failed_payback(currency) || is_unmet || has_no_way())
         };
         let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);
-        tasks.extend(is_stuck.then_some((self.held_until(today).unwrap_or(Day(0)), Task::Payback)));
+        let lacks_payout = |currency| {
+            !self.payable_out(terms, currency).is_zero()
+                && (self.has_failed_payback(currency) || self.payout_method(currency).is_none())
+        };
+        let lacks_payout = terms.credit == FreeMoney::PayOut && self.ledger.currencies().into_iter().any(lacks_payout);
+        let task = lacks_payout.then_some(Task::Payout).or(is_stuck.then_some(Task::Payback));
+        tasks.extend(task.map(|task| (self.held_until(today).unwrap_or(Day(0)), task)));
         tasks
     }
 

@@ -187,6 +187,7 @@ impl Compiler<'_> {
         self.check_conflicts(&clauses);
         self.check_currencies(&clauses);
         self.check_shares(&clauses);
+        let agreements = self.agreements(&clauses);
         let hash = *blake3::hash(&document.canonical()).as_bytes();
         Some(Contract {
             root: document.root.clone(),
@@ -198,6 +199,7 @@ impl Compiler<'_> {
             credit_order,
             clauses,
             subscriptions: self.subscriptions().into_iter().collect::<Option<_>>()?,
+            agreements,
             pro_forma: self.pro_forma(hash)?,
             hash,
             basis: TermsBasis::default(),

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::agreement::AgreementDocument;
 use super::document_clause::{
     CreditDocument, CurrencyDocument, CustomLineDocument, FeeDocument, FixedDiscountDocument, MaximumDocument,
     MinimumDocument, PercentDocument, PercentFeeDocument, PrepaymentDocument, PrivateRateDocument, TaxDocument,
@@ -75,6 +76,10 @@ pub struct ContractDocument {
     /// contract can have at most 10,000 subscriptions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<SubscriptionDocument>,
+    /// The services of marketplace sellers that the customer has agreed to be charged for. Usage of any other seller's
+    /// service is unpriced. At most 1,000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreements: Vec<AgreementDocument>,
     /// Billing groups that get a pro forma bill, which is for information only and is not owed. Each group is priced
     /// separately. A contract can list at most 1,000 groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -363,6 +368,7 @@ impl ContractDocument {
             subscriptions,
             pro_forma,
             bill_to,
+            agreements: Vec::new(),
             grants: GrantsDocument::default(),
         }
     }

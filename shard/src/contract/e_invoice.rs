@@ -145,8 +145,15 @@ impl<'c> Checker<'c> {
     ) -> Result<Vec<&'c TaxRateDocument>, (&'static str, &'static str)> {
         // Only a scope that takes all of the payer's charges matches a charge without any names.
         let (series, payer) = (SeriesKey::new(payer.clone(), "", "", "", "", Vec::new()), payer.as_str());
-        let any =
-            Subject { sku: "", dimensions: &series.dimensions, account: "", group: "", payer, at: Timestamp::FIRST };
+        let any = Subject {
+            sku: "",
+            dimensions: &series.dimensions,
+            account: "",
+            group: "",
+            payer,
+            at: Timestamp::FIRST,
+            has_seller: false,
+        };
         let can_match = |scope: &Scope| scope.matches_payer(payer);
         let mut clauses = self.taxes.iter().filter(|(clause, tax, _)| {
             let is_excluded = clause.exclude.iter().any(|scope| scope.matches(&any));

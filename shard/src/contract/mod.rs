@@ -2,6 +2,7 @@
 //! handed, and what lines it makes, is decided in `billing/clauses/stage.rs` and its kin.
 
 mod accounts;
+pub mod agreement;
 pub mod balance;
 pub mod commitment;
 pub mod compile;
@@ -10,6 +11,7 @@ pub mod compile_currency;
 mod compile_days;
 mod compile_discounts;
 mod compile_grants;
+mod compile_sellers;
 pub mod conflicts;
 pub mod credit;
 pub mod currency;

@@ -101,6 +101,7 @@ impl Compiler<'_> {
                 credit_order: Vec::new(),
                 clauses,
                 subscriptions: Vec::new(),
+                agreements: super::agreement::Agreements::of(&self.document.agreements),
                 pro_forma: Vec::new(),
                 hash,
                 basis: Default::default(),

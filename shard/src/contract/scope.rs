@@ -45,6 +45,8 @@ pub struct Subject<'a> {
     pub payer: &'a str,
     /// The local time that stands for the line.
     pub at: Timestamp,
+    /// Its service belongs to a marketplace seller.
+    pub has_seller: bool,
 }
 
 impl Scope {
@@ -146,6 +148,11 @@ impl Scope {
     /// True where it names a service.
     pub fn names_service(&self) -> bool {
         !self.service.is_empty()
+    }
+
+    /// Whether it lists a service without a `*`.
+    pub fn names_exactly(&self, service: &str) -> bool {
+        self.service.iter().any(|pattern| pattern.exact().is_some_and(|name| **name == *service))
     }
 
     /// True where it names anything but services and whose usage it is.

@@ -1,6 +1,7 @@
 //! A standard contract: one text for any number of customers, with blanks for the customer and for the day on which it
 //! begins. Filled in, it is an ordinary contract to the byte, so bills, `verify` and `diff` know no second kind.
 
+use super::agreement::Agreements;
 use super::document::{ANY_CUSTOMER, ContractDocument};
 use super::subscription::Subscriber;
 use super::terms::{Contract, Mechanism};
@@ -25,6 +26,7 @@ pub struct StandardContract {
     pub names_payer: bool,
     /// What its `bill_to` says of that.
     pub payment_days: Option<u32>,
+    pub agreements: Agreements,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +95,15 @@ impl StandardContract {
             return Err(invalid(format!("must not name a specific customer or date; remove {fields}")));
         }
         let payment_days = BillToDocument::of(&document.bill_to, &document.root).and_then(|own| own.payment_days);
-        Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0, payment_days })
+        let agreements = Agreements::of(&document.agreements);
+        Ok(StandardContract {
+            text: text.into(),
+            blanks,
+            until: document.until,
+            names_payer: payers > 0,
+            payment_days,
+            agreements,
+        })
     }
 
     /// The standard contract that a canonical contract was filled in from, if there is one, and the day in the

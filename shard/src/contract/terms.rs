@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::agreement::Agreements;
 use super::balance::{BalanceKey, BalanceKind};
 use super::commitment::{Commitment, YEAR};
 use super::credit::{Credit, FixedDiscount};
@@ -49,6 +50,7 @@ pub struct Contract {
     pub clauses: Vec<Clause>,
     /// In file order.
     pub subscriptions: Vec<Subscription>,
+    pub agreements: Agreements,
     /// Billing groups with bills of their own beside the real ones, in file order.
     pub pro_forma: Vec<ProForma>,
     /// blake3 of the document's canonical form.
@@ -186,7 +188,18 @@ impl Clause {
 
     /// In its scope and not excluded.
     pub fn is_about(&self, subject: &Subject<'_>) -> bool {
-        self.scope.matches(subject) && !self.exclude.iter().any(|scope| scope.matches(subject))
+        self.scope.matches(subject)
+            && (!subject.has_seller || self.reaches_seller(&subject.dimensions.service))
+            && !self.exclude.iter().any(|scope| scope.matches(subject))
+    }
+
+    /// Whether it can apply to a service of a marketplace seller. The seller bears what it takes off.
+    pub fn reaches_seller(&self, service: &str) -> bool {
+        match self.mechanism {
+            Mechanism::Tax(_) => true,
+            Mechanism::Credit(_) | Mechanism::Prepayment(_) => false,
+            _ => self.scope.names_exactly(service),
+        }
     }
 
     /// How much of a part of a fee a plan's percentage is taken off, and of how much.

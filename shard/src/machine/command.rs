@@ -15,6 +15,7 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Inputs, Posting};
 use crate::billing::invoicing::kind::Cause;
+use crate::billing::sales::Sale;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
 use crate::placement::SlotRange;
@@ -190,6 +191,10 @@ impl PlainBill {
         self.details.as_ref().map_or(&[], |details| &details.postings)
     }
 
+    pub fn sales(&self) -> &[Sale] {
+        self.details.as_ref().map_or(&[], |details| &details.sales)
+    }
+
     pub fn correction(&self) -> Option<&PlainCorrection> {
         self.details.as_ref()?.correction.as_ref()
     }
@@ -210,6 +215,7 @@ pub struct BillDetails {
     pub correction: Option<PlainCorrection>,
     /// The number of series without a charge.
     pub unpriced: u32,
+    pub sales: Vec<Sale>,
 }
 
 /// The correction of the cycle before for its late usage. It is issued right after the bill of the close.
@@ -224,6 +230,7 @@ pub struct PlainCorrection {
     pub inputs: Inputs,
     /// The bills of a cycle are issued one after the other, even if the clock stands still.
     pub not_before: Timestamp,
+    pub sales: Vec<Sale>,
 }
 
 /// An account that goes from one hierarchy to another.
@@ -303,6 +310,8 @@ pub struct BilledRoot {
     pub bills: Vec<BillHash>,
     /// What each of them asks for, in the same order.
     pub payables: Vec<Money>,
+    /// The sales of marketplace sellers, each with the position of its bill, in order. From machine version 2 on.
+    pub sales: Vec<(u32, Sale)>,
     /// What the bills take from or add to lasting balances of the contract.
     pub postings: Vec<Posting>,
     /// Where they are not the bills of the cycle's close: the entry of the billing run.

@@ -18,7 +18,7 @@ pub use invoicing::{archive, billing_runs, contents, cycles, due, fold_source, h
 pub use metering::{epochs, ingest, producers, sealing};
 pub use moves::{level_outbox, slot_migration};
 pub use plain::{issued_month, plain_close, plain_extras, plain_fold, plain_forecast, plain_root};
-pub use receivables::{books_query, open_items};
+pub use receivables::{books_query, open_items, sellers};
 
 pub mod admissible;
 pub mod apply;

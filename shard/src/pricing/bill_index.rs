@@ -26,9 +26,14 @@ impl Catalogue {
         self.sku_ranks[sku.0 as usize]
     }
 
+    /// The first meter that a SKU prices.
+    pub(crate) fn first_meter(&self, index: SkuIndex) -> Option<MeterIndex> {
+        self.first_meters[self.listed(index).0 as usize]
+    }
+
     /// A series that a SKU would price, for what is due without one; empty where the SKU does not say.
     pub fn series_of(&self, index: SkuIndex, account: &AccountId) -> Option<(MeterIndex, SeriesKey)> {
-        let number = self.first_meters[self.listed(index).0 as usize]?;
+        let number = self.first_meter(index)?;
         let (meter, matches) = (self.meter(number), &self.sku(index).matches);
         let exact = |pattern: &Pattern| pattern.exact().map_or(String::new(), |text| text.to_string());
         let attributes = matches.attributes.iter().map(|(name, pattern)| (name.to_string(), exact(pattern)));

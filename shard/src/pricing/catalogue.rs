@@ -163,6 +163,8 @@ pub struct Plan {
     /// From a SKU that the catalogue declares to its form with the plan's price.
     pub skus: BTreeMap<SkuIndex, SkuIndex>,
     pub discounts: Vec<Discount>,
+    /// The services of a seller's plan. Empty for a plan of the operator.
+    pub services: Vec<Arc<str>>,
     /// The plan with the prices and allowances of its trial, if those differ.
     pub trial: Option<Box<Plan>>,
     /// The zero price of free usage. Only the plan in `trial` can have one.
@@ -424,6 +426,17 @@ pub struct Catalogue {
     pub(super) yearly_prices: Vec<PriceIndex>,
     pub(super) sku_ranks: Vec<u32>,
     pub(super) fingerprint: Fingerprint,
+    pub(super) sellers: Sellers,
+}
+
+/// The sellers of one catalogue version. Everything is empty if it has none.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sellers {
+    pub by_service: BTreeMap<Arc<str>, AccountId>,
+    /// By meter, so that rating looks up no name.
+    pub has_seller: Vec<bool>,
+    /// The services that each declared SKU can price.
+    pub sku_services: BTreeMap<SkuIndex, BTreeSet<Arc<str>>>,
 }
 
 impl Catalogue {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::catalogue::{
-    Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, SeriesPattern, Sku, SkuIndex,
+    Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, Sellers, SeriesPattern, Sku, SkuIndex,
 };
 use super::compile_ladder::{self, units};
 use super::document::{CatalogueDocument, ConvertDocument, MatchDocument};
@@ -23,7 +23,7 @@ use super::pool::{FreePool, SplitBy};
 use super::rounding::RoundingRule;
 use super::selector::Pattern;
 use super::zones::{self, Zones};
-use crate::base::id::{BadId, PriceId, SkuId, check_name};
+use crate::base::id::{AccountId, BadId, PriceId, SkuId, check_name};
 use crate::base::money::Quantity;
 use crate::base::party::{PAYMENT_DAYS_DEFAULT, ServiceDocument};
 use crate::base::payment_terms::PaymentTerms;
@@ -74,7 +74,9 @@ pub fn compile(document: &CatalogueDocument, work: &Work) -> (Option<Catalogue>,
     let (top, mut problems) = (DocumentPath::top(), Problems::default());
     let zones = zones::compile(&document.zones, document.effective, &top.key("zones"), &mut problems);
     let spelling = if work.trusts() { SpellChecker::silent() } else { SpellChecker::default() };
-    let mut compiler = Compiler { document, top, zones, work, spelling, problems, plan_paths: Vec::new() };
+    let (plan_paths, sellers) = (Vec::new(), Sellers::of(document));
+    let mut compiler =
+        Compiler { document, top, zones, work, spelling, problems, plan_paths, sellers, plan_owner: None };
     let catalogue = compiler.run();
     let what = format!("this catalogue of {} meters and {} SKUs", document.meters.len(), document.skus.len());
     let help =
@@ -117,6 +119,9 @@ pub(super) struct Compiler<'a> {
     pub(super) problems: Problems,
     /// Of each price of a plan: its place, that of its SKU, and where it is written.
     pub(super) plan_paths: Vec<(usize, usize, DocumentPath)>,
+    pub(super) sellers: Sellers,
+    /// The seller whose plan is being compiled.
+    pub(super) plan_owner: Option<AccountId>,
 }
 
 impl Compiler<'_> {
@@ -167,6 +172,7 @@ impl Compiler<'_> {
             yearly_prices: Vec::new(),
             sku_ranks: Vec::new(),
             fingerprint: Fingerprint::of(document),
+            sellers: Sellers::default(),
         };
 
         // Index meters and SKUs, and link them to each other and to the free pools.
@@ -179,6 +185,7 @@ impl Compiler<'_> {
             catalogue.sku_ids.insert(sku.id.as_str().into(), SkuIndex(index as u32));
         }
         self.candidates(&mut meters, &skus);
+        self.sellers.index(&meters);
         // Most of the work, and nothing comes of it but problems.
         if !self.work.trusts() {
             self.meter_overlaps(&meters, &catalogue.meter_lookup);
@@ -208,6 +215,9 @@ impl Compiler<'_> {
             self.fees(&mut meters, &mut skus, &mut catalogue.prices, &catalogue.sku_ids);
         let (prices, ids) = (&mut catalogue.prices, &catalogue.sku_ids);
         catalogue.plans = self.plans(plan_skus, &mut Lists { meters: &mut meters, skus: &mut skus, prices, ids });
+        self.check_sellers(&meters);
+        self.sellers.index(&meters);
+        catalogue.sellers = std::mem::take(&mut self.sellers);
         catalogue.meters = meters;
         catalogue.skus = skus;
         catalogue.index_for_bills();
@@ -476,6 +486,7 @@ impl Compiler<'_> {
                     Some(exact) => members.extend(ids.get(&**exact).map(|index| index.0 as usize)),
                     None => {
                         let all = (0..skus.len()).take_while(|_| self.work.steps(pattern.steps()));
+                        let all = all.filter(|index| self.sellers.is_owned_by(SkuIndex(*index as u32), None));
                         members.extend(all.filter(|index| pattern.matches(skus[*index].id.as_str())));
                     }
                 }
@@ -489,7 +500,8 @@ impl Compiler<'_> {
                     let help = self.spelling.help(
                         text,
                         known,
-                        "use the id of a declared SKU, or remove this entry from the free pool's `skus`",
+                        "use the id of a declared SKU, or remove this entry from the free pool's `skus`; a `*` does not \
+                         match the SKUs of sellers",
                     );
                     self.problems.error(&path, message, help);
                 }

@@ -98,8 +98,10 @@ impl Compiler<'_> {
         for (index, (own, skus)) in document.plans.iter().zip(skus).enumerate() {
             let path = top.index(index);
             self.check_plan(own, &path);
+            self.plan_owner = self.plan_seller(own.fees.first().map(|fee| &*fee.service), skus.keys().next().copied());
             let Some(mut plan) = self.plan(own, skus, &path, lists) else { continue };
             plan.trial = own.trial.as_ref().and_then(|trial| self.trial(&plan, trial, &path.key("trial"), lists));
+            plan.services = self.plan_services(&plan, &path, lists);
             let versions = plans.entry(own.name.as_str().into()).or_default();
             match versions.binary_search_by_key(&plan.effective, |version| version.effective) {
                 Err(at) => versions.insert(at, plan),
@@ -217,6 +219,7 @@ impl Compiler<'_> {
             allowances,
             skus,
             discounts,
+            services: Vec::new(),
             trial: None,
             free_price: None,
             hash: *blake3::hash(&plan.canonical()).as_bytes(),
@@ -316,6 +319,8 @@ impl Compiler<'_> {
         for text in texts {
             let pattern = self.read(Pattern::new("sku", text), path)?;
             let all = (0..).zip(declared).take_while(|_| self.work.steps(pattern.steps()));
+            let is_open = |sku| pattern.exact().is_some() || self.sellers.is_owned_by(sku, self.plan_owner.as_ref());
+            let all = all.filter(|(index, _)| is_open(SkuIndex(*index)));
             let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
             if found.is_empty() && !self.work.is_over() {
                 let help = self.spelling.help(text, declared.iter().map(|sku| sku.id.as_str()), help);

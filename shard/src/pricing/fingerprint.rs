@@ -41,8 +41,10 @@ impl Fingerprint {
         let mut entries: Vec<u128> =
             skus.iter().map(hash).chain(prices.iter().map(hash)).chain(services.iter().map(hash)).collect();
         entries.sort_unstable();
+        let sellers = Vec::from_iter(services.iter().filter_map(|own| Some((&own.id, own.seller.as_ref()?))));
         let rest = hash(&(
-            name, currency, not_for, rounding, stages, meters, zones, pools, fees, plans, shared, issuer, terms,
+            sellers, name, currency, not_for, rounding, stages, meters, zones, pools, fees, plans, shared, issuer,
+            terms,
         ));
         Fingerprint { entries, rest }
     }

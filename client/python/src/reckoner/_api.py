@@ -432,6 +432,7 @@ class PartiesReply:
 
     issuer: str
     name: str
+    is_seller: bool
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1039,6 +1040,7 @@ class Grant:
     networks: list[str]
     calls_per_second: int
     records_per_second: int
+    services: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1532,6 +1534,44 @@ class MailReply:
     verdict: str
 
 
+@dataclass(frozen=True, kw_only=True)
+class Sale:
+    """What one bill charges for one service of a seller, at the end of the date range. Amounts are without tax."""
+
+    buyer: str
+    bill: str
+    service: str
+    offer: str
+    sale: Decimal
+    collected: Decimal
+    change: Decimal
+    currency: str
+    changed_at: datetime
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListSalesReply:
+    """A page of sales."""
+
+    sales: list[Sale]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Agreement:
+    """A buyer's agreement to be charged for a seller's service."""
+
+    service: str
+    offer: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListAgreementsReply:
+    """A buyer's agreements."""
+
+    agreements: list[Agreement]
+
+
 class Api:
     """Every call of /v1 that has one answer."""
 
@@ -1659,6 +1699,11 @@ class Api:
         other tiers and the discounts of the same usage or fee. If nothing of it remains to credit, the response
         contains no bill. Requests with the same `reference` are idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/lines/{line}/refunds", {"customer": customer, "number": number, "line": line}, {}, {"amount": amount, "reason": reason, "reference": reference}))
+
+    def invoices_refund_service(self, customer: str | int, number: str | int, service: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
+        """Issues a credit note for the charges of one service on a bill, with their tax. If nothing of them remains to
+        credit, the response contains no bill. Requests with the same `reference` are idempotent. Roles: billing."""
+        return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/services/{service}/refunds", {"customer": customer, "number": number, "service": service}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
     def invoices_void(self, customer: str | int, number: str | int, *, reason: str | None = None, contract: Any | None = None, latest_catalogue: bool | None = None, confirm: bool | None = None) -> IssuedReply:
         """Cancels a bill with a full credit note, and bills its charges again under corrected documents. Payments move
@@ -2071,3 +2116,12 @@ class Api:
     def collection_dismiss_mail(self, event: str | int) -> MailReply:
         """Removes an email from the list of failures without sending it. Idempotent. Roles: billing."""
         return decode(MailReply, self._call("DELETE", "/v1/mail/failures/{event}", {"event": event}, {}))
+
+    def sellers_list_sales(self, customer: str | int, *, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListSalesReply:
+        """Lists a seller's sales that were billed or changed in a date range. A page can be empty even if more pages
+        follow. Roles: reader, billing, auditor, customer."""
+        return decode(ListSalesReply, self._call("GET", "/v1/customers/{customer}/sales", {"customer": customer}, {"from": from_, "until": until, "page_token": page_token}))
+
+    def sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None) -> ListAgreementsReply:
+        """Lists the services of sellers that a buyer has agreed to be charged for. Roles: reader, billing, auditor."""
+        return decode(ListAgreementsReply, self._call("GET", "/v1/customers/{customer}/agreements", {"customer": customer}, {"at": at}))

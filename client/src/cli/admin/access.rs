@@ -67,6 +67,10 @@ pub struct CreateArguments {
     /// Restrict the token to sending usage under these producer names. A trailing * matches any text
     #[arg(long, value_delimiter = ',')]
     producer: Vec<String>,
+    /// Restrict the token to sending usage rows and events for these services, for a marketplace seller. Requires
+    /// `--role producer` alone
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    service: Vec<String>,
     /// Allow the token to apply only these kinds of document: `Catalogue`, `Hierarchy`, `Contract` or `AccountMove`
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     document: Vec<String>,
@@ -153,6 +157,7 @@ fn request(arguments: CreateArguments) -> CreateTokenRequest {
         roles: arguments.role.into_iter().map(|role| role as i32).collect(),
         customers: arguments.customer,
         producers: arguments.producer,
+        services: arguments.service,
         documents: arguments.document,
         networks: arguments.network,
         calls_per_second: arguments.calls_per_second.unwrap_or(0),
@@ -186,6 +191,7 @@ pub(in crate::cli) fn comparable_grant(name: &str, grant: &Grant) -> Value {
         ("roles", sorted(&Vec::from_iter(grant.roles().map(role_name)))),
         ("customers", sorted(&grant.customers)),
         ("producers", sorted(&grant.producers)),
+        ("services", sorted(&grant.services)),
         ("documents", sorted(&grant.documents)),
         ("networks", sorted(&grant.networks)),
         ("calls_per_second", json!(grant.calls_per_second)),
@@ -212,6 +218,7 @@ fn token_json(token: &Token) -> Value {
             "roles": grant.roles().map(role_name).collect::<Vec<_>>(),
             "customers": grant.customers,
             "producers": grant.producers,
+            "services": grant.services,
             "documents": grant.documents,
             "networks": grant.networks,
             "calls_per_second": grant.calls_per_second,
@@ -232,7 +239,7 @@ fn show(tokens: &[Token], out: &Out) {
         let roles: Vec<String> = grant.roles().map(role_name).collect();
         let rates = [(grant.calls_per_second, "calls"), (grant.records_per_second, "records")];
         let rates = rates.iter().filter(|(rate, _)| *rate > 0).map(|(rate, what)| format!("{rate} {what}/s")).collect();
-        let only = [grant.customers, grant.producers, grant.documents, grant.networks, rates].concat();
+        let only = [grant.customers, grant.producers, grant.services, grant.documents, grant.networks, rates].concat();
         let end = token.expires_at_ns.map_or("never".to_owned(), |at| Timestamp(at).date().to_string());
         vec![token.name.clone(), token.id.clone(), roles.join(" "), only.join(" "), end]
     };

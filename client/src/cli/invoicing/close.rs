@@ -73,13 +73,17 @@ pub struct RefundArguments {
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
     /// Amount to credit, with tax and in the bill's currency. It is capped at the part that has not been credited yet.
-    /// With --line it defaults to all of that part
-    #[arg(long, value_name = "DECIMAL", required = false, required_unless_present = "line")]
+    /// With --line or --service it defaults to all of that part
+    #[arg(long, value_name = "DECIMAL", required = false, required_unless_present_any = ["line", "service"])]
+    #[arg(default_value_if("service", ArgPredicate::IsPresent, WHOLE_CHARGE))]
     #[arg(default_value_if("line", ArgPredicate::IsPresent, WHOLE_CHARGE))]
     pub amount: Money,
     /// Credit only the charge of this line of the bill, with its other tiers, its discounts and its tax
     #[arg(long, value_name = "ID")]
     pub line: Option<u32>,
+    /// Credit only the charges of this service, with their tax. It can be a seller's service or your own
+    #[arg(long, value_name = "ID", conflicts_with = "line")]
+    pub service: Option<String>,
     /// Human-readable reason for the credit note
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
@@ -210,7 +214,7 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
 }
 
 pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let RefundArguments { customer, bill, amount, line, reason, reference } = arguments;
+    let RefundArguments { customer, bill, amount, line, service, reason, reference } = arguments;
     let request = proto::RefundRequest {
         customer: customer.to_string(),
         number: bill.clone(),
@@ -218,15 +222,22 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
         reason: reason.clone(),
         reference: reference.clone(),
     };
-    let reply = match *line {
-        None => client.refund(customer, request).await?,
-        Some(line) => {
+    let reply = match (*line, service.clone()) {
+        (None, None) => client.refund(customer, request).await?,
+        (None, Some(service)) => {
+            let proto::RefundRequest { customer, number, amount, reason, reference } = request;
+            client
+                .refund_service(proto::RefundServiceRequest { customer, number, service, amount, reason, reference })
+                .await?
+        }
+        (Some(line), _) => {
             let proto::RefundRequest { customer: id, number, amount, reason, reference } = request;
             let request = proto::RefundLineRequest { customer: id, number, line, amount, reason, reference };
             client.refund_line(customer, request).await?
         }
     };
-    let credited = line.map_or(format!("bill {bill}"), |line| format!("line {line} of bill {bill}"));
+    let part = line.map(|line| format!("line {line}")).or(service.as_ref().map(|own| format!("service '{own}'")));
+    let credited = part.as_ref().map_or(format!("bill {bill}"), |part| format!("{part} of bill {bill}"));
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
         out.json(&RefundReport {
@@ -247,7 +258,7 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
                 out.warn(&format!(
                     "you requested {amount}, but only {paid} {} of the {} was left to credit",
                     made.currency,
-                    if line.is_some() { "charge" } else { "bill" }
+                    if part.is_some() { "charge" } else { "bill" }
                 ));
             }
             out.next(&format!(

@@ -70,6 +70,7 @@ pub async fn run(arguments: &UnpricedArguments, client: &Client, out: &Out) -> R
     out.say(&format!(
         "to bill it, apply the catalogue with the missing SKUs and `effective: {cycle}`, then pass --issue"
     ));
+    out.say("for the reason `no_agreement`, run 'bills void' with a contract that has the agreement");
     out.next(&format!("reckoner bills show --customer {} --cycle {cycle}", shell_word(customer)));
     Ok(exit)
 }

@@ -11,5 +11,6 @@ pub mod payer_books;
 mod payers_import;
 pub mod payments;
 pub mod reports;
+pub mod sellers;
 pub mod signals;
 pub mod work;

@@ -225,6 +225,7 @@ fn refunded_again(
         reason: refunded.reason.to_string(),
         reference: refunded.reference.to_string(),
         line: None,
+        service: None,
     };
     let others: Vec<BillBody> =
         before.iter().filter(|own| codec::body_hash(&codec::encode(own)) != refunded.body).cloned().collect();
@@ -233,10 +234,12 @@ fn refunded_again(
         return of_bill;
     }
 
-    // A credit note for one line does not record the line, but its charge.
+    // A credit note for one line or service does not record the request, but its charges.
     let charge = body.lines.iter().find_map(|line| body.item(line)).map(|item| (&item.series, &item.sku));
     let is_its = |line: &&Line| billed.item(line).map(|item| (&item.series, &item.sku)) == charge;
     let line = billed.lines.iter().filter(is_its).map(|line| line.id).find(|id| check_line(billed, *id).is_ok());
-    let of_line = refund_under(body.machine, billed, &others, posted, &Refund { line, ..asked });
-    of_line.filter(|again| again == body).or(of_bill)
+    let service = charge.map(|(series, _)| series.service.clone());
+    let requests = [Refund { line, ..asked.clone() }, Refund { service, ..asked }];
+    let mut notes = requests.iter().filter_map(|asked| refund_under(body.machine, billed, &others, posted, asked));
+    notes.find(|again| again == body).or(of_bill)
 }

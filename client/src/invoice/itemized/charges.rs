@@ -208,6 +208,7 @@ fn contract_rates(invoice: &Invoice, clauses: &[&Clause], line: &Line) -> Vec<Ta
         group: "",
         payer: body.payer.as_str(),
         at: invoice.issued_at,
+        has_seller: invoice.seller.seller_of(&item.series.service).is_some(),
     };
     let rates = clauses.iter().filter_map(|clause| match &clause.mechanism {
         Mechanism::Tax(tax) if clause.is_about(&subject) => Some(&tax.rates[tax.rate_of(&subject)?]),

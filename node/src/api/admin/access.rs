@@ -15,6 +15,7 @@ use reckoner_shard::base::time::{DAY, HOUR};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
+use crate::apply::upgrade::is_upgraded;
 use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::gate::caller::{self, Caller};
@@ -186,6 +187,12 @@ impl Access for AccessService {
         }
         let grant = grant.unwrap_or_default();
         grant::check(&grant).map_err(ApiError::invalid)?;
+        // An older node would ignore the restriction.
+        if !grant.services.is_empty() && !is_upgraded(&self.0).await {
+            let message =
+                "a token for specific services needs every node to run this release; finish the upgrade first";
+            return Err(ApiError::unavailable(message).into());
+        }
         if let Some(what) = grant::excess(caller.grant(), &grant) {
             return Err(ApiError::forbidden(format!(
                 "{} cannot create a token with more access than it has itself; restrict the new token's `{what}` to \

@@ -24,6 +24,9 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""waves":{""#, "waves"),
     (r#","wave":""#, "wave"),
     (r#""live_from":""#, "cycles.live_from"),
+    (r#","seller":""#, "seller"),
+    (r#""agreements":[{"#, "agreements"),
+    (r#""credit":"pay_out""#, "credit: pay_out"),
 ];
 
 /// Checks the canonical JSON of some documents.

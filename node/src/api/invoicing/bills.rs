@@ -115,7 +115,7 @@ impl Bills for BillsService {
 
     async fn refund(&self, request: Request<RefundRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
-        Ok(Response::new(close::refund(&self.0, (request.into_inner(), None), deadline).await?))
+        Ok(Response::new(close::refund(&self.0, (request.into_inner(), None, None), deadline).await?))
     }
 
     async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {

@@ -14,7 +14,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::billing::cycle::{BillingRun, Late, Status};
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
-use reckoner_shard::billing::refund::check_line;
+use reckoner_shard::billing::refund::{check_line, check_service};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -68,7 +68,7 @@ pub async fn extra(
 /// nothing was left to credit.
 pub async fn refund(
     context: &Arc<Context>,
-    (request, line): (RefundRequest, Option<u32>),
+    (request, line, service): (RefundRequest, Option<u32>, Option<String>),
     deadline: Instant,
 ) -> Result<CloseReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
@@ -80,18 +80,23 @@ pub async fn refund(
         let detail = format!("{} is a credit note and cannot be refunded; specify the original bill", request.number);
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
     }
-    if let Some(line) = line {
+    if line.is_some() || service.is_some() {
         if read.view.machine == FIRST_MACHINE {
-            let detail = "a credit note for one line needs every node to run this release; finish the upgrade first";
+            let detail =
+                "a credit note for one line or service needs every node to run this release; finish the upgrade first";
             return Err(ApiError::unavailable(detail));
         }
-        let checked = check_line(&issued::body_of(context, &root, &bill).await?, line);
+        let body = issued::body_of(context, &root, &bill).await?;
+        let checked = line.map_or_else(
+            || check_service(&body, service.as_deref().unwrap_or_default()),
+            |line| check_line(&body, line),
+        );
         checked
             .map_err(|why| Refusal::new(Reason::InvalidValue, format!("cannot credit {}: {why}", request.number)))?;
     }
     let reference = if request.reference.is_empty() { request.reason.clone() } else { request.reference };
     let (payer, number) = (bill.envelope.payer.clone(), bill.envelope.number);
-    let cause = Cause::Refund(Refund { payer, number, amount, reason: request.reason, reference, line });
+    let cause = Cause::Refund(Refund { payer, number, amount, reason: request.reason, reference, line, service });
     let run = Command::StartBillingRun { root: root.clone(), cycle: bill.cycle, cause };
     made(context, &root, bill.cycle, &run, deadline).await
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckoner_client::proto::rpc::invoices::Invoices;
 use reckoner_client::proto::{
     CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListUnpricedReply, ListUnpricedRequest,
-    RefundLineRequest, RefundRequest, UnpricedCycle, VoidRequest,
+    RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle, VoidRequest,
 };
 use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
@@ -23,7 +23,15 @@ impl Invoices for InvoicesService {
         let RefundLineRequest { customer, number, line, amount, reason, reference } = request.into_inner();
         let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
         let request = RefundRequest { customer, number, amount, reason, reference };
-        Ok(Response::new(close::refund(&self.0, (request, Some(line)), deadline).await?))
+        Ok(Response::new(close::refund(&self.0, (request, Some(line), None), deadline).await?))
+    }
+
+    async fn refund_service(&self, request: Request<RefundServiceRequest>) -> Result<Response<CloseReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        let RefundServiceRequest { customer, number, service, amount, reason, reference } = request.into_inner();
+        let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
+        let request = RefundRequest { customer, number, amount, reason, reference };
+        Ok(Response::new(close::refund(&self.0, (request, None, Some(service)), deadline).await?))
     }
 
     async fn void(&self, request: Request<VoidRequest>) -> Result<Response<IssuedReply>, Status> {

@@ -16,6 +16,7 @@ use reckoner_client::task::Offload;
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::machine::state::Blobs as _;
 use tonic::codegen::BoxStream;
 
 use crate::api::receivables::books_wire::{needed, optional};
@@ -114,14 +115,18 @@ pub async fn parties(context: &Arc<Context>, customer: &str) -> Result<PartiesRe
     let (customer, reader) = (wire::account_in(customer)?, reader(context));
     let profile = wire::read_of(context, &customer, None).await?.1.view.profile(&customer)?;
     let documents = context.client.documents(&customer, None).await.map_err(ApiError::of_client)?;
-    let issuer = match documents.catalogue.and_then(|own| own.hash[..].try_into().ok()) {
+    let hash = documents.catalogue.and_then(|own| own.hash[..].try_into().ok());
+    let is_seller = hash
+        .and_then(|hash| context.catalogues.catalogue(&hash))
+        .is_some_and(|own| own.proceeds_skus().next().is_some());
+    let issuer = match hash {
         Some(hash) => reader.seller(hash).await.map_err(ApiError::of_client)?.issuer.name.clone(),
         None => String::new(),
     };
     let contract = documents.contracts.last().and_then(|own| ContractDocument::from_json(&own.json).ok());
     let of_contract = || BillToDocument::of(&contract?.bill_to, &customer)?.name.clone();
     let name = Some(profile.name).filter(|name| !name.is_empty()).or_else(of_contract);
-    Ok(PartiesReply { issuer, name: name.unwrap_or(customer.to_string()) })
+    Ok(PartiesReply { issuer, is_seller, name: name.unwrap_or(customer.to_string()) })
 }
 
 fn reader(context: &Context) -> InvoiceReader {

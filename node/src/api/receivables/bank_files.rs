@@ -235,7 +235,11 @@ fn order_of(payment: &proto::Payment, amendment: MandateAmendment) -> Option<Ban
         holder: account.holder.clone(),
         iban: account.iban.clone(),
         mandate: mandate.filter(|_| payment.direction == "in"),
-        text: if payment.of.is_empty() { cited.join(" ") } else { format!("refund of {}", payment.of) },
+        text: match (payment.direction.as_str(), payment.of.as_str()) {
+            ("in", _) => cited.join(" "),
+            (_, "") => "seller payout".to_owned(),
+            (_, of) => format!("refund of {of}"),
+        },
         address: payment.debit.clone().filter(|own| !own.town.is_empty()).map(|own| PostalAddress {
             street: own.street.into(),
             postcode: own.postcode.into(),

@@ -11,6 +11,7 @@ mod intake;
 pub(super) mod payments;
 mod reconcile;
 mod remittance;
+pub(super) mod sellers;
 mod statements;
 mod transfer_batches;
 mod work;

@@ -225,7 +225,8 @@ fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Ta
 fn of_unpriced((customer, cycle, series): (&AccountId, CycleId, u32)) -> Task {
     let detail = format!(
         "the cycle was closed with {series} unpriced usage series; add the missing SKUs to its catalogue version and run \
-         'bills unpriced --issue', or run 'bills unpriced --cycle {cycle} --dismiss' to leave the usage uncharged"
+         'bills unpriced --issue', or run 'bills unpriced --cycle {cycle} --dismiss' to leave the usage uncharged. For \
+         a seller's service without an agreement, run 'bills void' with a contract that has the agreement"
     );
     Task { customer: customer.to_string(), ..task("unpriced", cycle.to_string(), detail) }
 }
@@ -333,6 +334,14 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         tasks.push((None, task("unplaced", &*entry.id, detail)));
     }
 
+    for (listing, _, obstacle) in data.books.sales.pending() {
+        let (Some(why), seller) = (obstacle, &listing.seller) else { continue };
+        let detail = format!(
+            "collected sales cannot be credited to the seller: {why}. They are kept, and credited once this is fixed"
+        );
+        let mark = format!("{:.8}", blake3::hash(format!("{seller} {why}").as_bytes()).to_hex());
+        tasks.push((Some(mark), task("seller", seller.as_str(), detail)));
+    }
     if !data.books.failed_mail.all().is_empty() {
         let detail = "some emails to customers could not be sent; see 'mail list'";
         tasks.push((Some("mail".to_owned()), task("mail", "", detail)));

@@ -37,10 +37,11 @@ impl PlainOutcome {
         DueBills::Plain(self.slot, self.cycle, self.cut)
     }
 
-    /// Its bills and their postings, which make the size of its command.
+    /// Its bills with their postings and sales, which make the size of its command.
     pub fn size(&self) -> usize {
-        let corrections = self.bills.iter().filter_map(PlainBill::correction).map(|own| 1 + own.postings.len());
-        self.bills.iter().map(|bill| 1 + bill.postings().len()).chain(corrections).sum()
+        let corrections =
+            self.bills.iter().filter_map(PlainBill::correction).map(|own| 1 + own.postings.len() + own.sales.len());
+        self.bills.iter().map(|bill| 1 + bill.postings().len() + bill.sales().len()).chain(corrections).sum()
     }
 
     /// The bills that it issues, corrections included.

@@ -461,6 +461,7 @@ mod tests {
                 cycle,
                 bills,
                 payables: Vec::new(),
+                sales: Vec::new(),
                 postings: Vec::new(),
                 run: None,
                 archive: None,

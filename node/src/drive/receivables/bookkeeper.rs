@@ -27,6 +27,7 @@ use super::errands::OpenErrands;
 use super::mail_delivery;
 use super::provider_book;
 use super::revenue;
+use super::seller_totals;
 use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks;
 use super::webhooks::FailureStreak;
@@ -49,6 +50,9 @@ const MAIL_LANES_MAX: usize = 2;
 
 /// How often the revenue of new bills is added to the stored totals.
 const REVENUE_INTERVAL: i64 = MINUTE;
+
+/// How often the totals that a seller could not take are sent again.
+const TOTALS_RETRY: Duration = Duration::from_secs(5);
 
 /// A look visits every slot, so the next one waits four times as long as it took, within these bounds. Whoever woke it
 /// ends meanwhile, and others join in.
@@ -78,6 +82,8 @@ struct ShardWork {
     errands: Vec<(Job, OpenErrands)>,
     restores: Job,
     recalls: Job,
+    /// With the time of the last round that had the rejected totals too.
+    totals: (Job, Option<Instant>),
     /// With the time of the last round, or of the first look.
     revenue: (Job, Option<Timestamp>),
     lanes: BTreeMap<(Slot, u64), Job>,
@@ -199,6 +205,7 @@ impl ShardWork {
         let mail_lanes = self.lanes.keys().filter(|lane| lane.1 == MAIL_LANE).count();
         let mail_room = if may_mail { MAIL_LANES_MAX.saturating_sub(mail_lanes) } else { 0 };
         let restored_at = commerce.restores.last().copied();
+        let with_rejected = self.totals.0.is_idle() && self.totals.1.is_none_or(|at| at.elapsed() >= TOTALS_RETRY);
         let question = BooksQuestion {
             errands: if may_pay { books::ENTRY_COMMANDS } else { 0 },
             running,
@@ -209,6 +216,7 @@ impl ShardWork {
                 .collect(),
             busy: self.lanes.keys().copied().collect(),
             first: self.first,
+            totals: self.totals.0.is_idle().then_some(with_rejected),
         };
         self.first = self.first.wrapping_add(61);
         let Ok(mut due) = shard.inspect(move |state| state.books_due(now, &question)).await else { return };
@@ -238,6 +246,11 @@ impl ShardWork {
                 "publishing restore events",
                 tell_restore(context.clone(), shard.clone(), due.restores, at),
             );
+        }
+        if !due.totals.is_empty() {
+            self.totals.1 = if with_rejected { Some(Instant::now()) } else { self.totals.1 };
+            let carry = seller_totals::carry(context.clone(), std::mem::take(&mut due.totals), restored_at);
+            self.totals.0.start(context, "crediting sellers", carry);
         }
         if !due.recalls.is_empty() && self.recalls.is_idle() {
             let (own, shard) = (context.clone(), shard.clone());

@@ -127,6 +127,8 @@ fn outline_of(event: &EventKind, books: &PayerBooks) -> Option<Outline> {
         EventKind::Payment(payment) => {
             let (number, amount) = (payment.id.to_string(), payment.amount.in_currency(payment.currency));
             let (kind, items) = match (payment.direction, payment.state, &payment.failure) {
+                // A seller has been sent its statement, which announces the payout.
+                (Direction::Out, ..) if payment.of.is_none() && payment.instrument.is_some() => return None,
                 (Direction::Out, PaymentState::Received, _) => ("refund", Vec::new()),
                 // A payment that returns from a dispute is not a new one.
                 (Direction::In, PaymentState::Received, _)

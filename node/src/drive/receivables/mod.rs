@@ -6,5 +6,6 @@ mod mail_content;
 pub(crate) mod mail_delivery;
 pub(crate) mod provider_book;
 pub(crate) mod revenue;
+mod seller_totals;
 mod watcher;
 pub(crate) mod webhooks;

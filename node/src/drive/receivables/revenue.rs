@@ -15,7 +15,7 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::issued_month::MonthPages;
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::state::SlotData;
+use reckoner_shard::machine::state::{Blobs as _, SlotData};
 
 use crate::base::workers;
 use crate::peers::contents;
@@ -48,6 +48,15 @@ pub struct RevenueReader<'a> {
     writers: PlainWriters,
 }
 
+impl RecentRevenue {
+    /// `None` if this node lacks the bill's catalogue, which names the sellers.
+    fn add(&mut self, context: &Context, body: &BillBody) -> Option<()> {
+        let catalogue = context.catalogues.catalogue(&body.catalogue.hash)?;
+        self.sums.add_bill(body, &|service| catalogue.seller_of(service).is_some());
+        Some(())
+    }
+}
+
 impl<'a> RevenueReader<'a> {
     pub fn new(context: &'a Arc<Context>, view: &'a View) -> RevenueReader<'a> {
         RevenueReader { context, view, writers: PlainWriters::default() }
@@ -66,10 +75,8 @@ impl<'a> RevenueReader<'a> {
         ((recent, others), self.writers) =
             workers::run(self.context.workers.as_ref(), read).await.map_err(|lost| lost.to_string())?;
         for (cycle, bill) in others {
-            match self.by_itself(data, cycle, &bill).await {
-                Some(body) => recent.sums.add_bill(&body),
-                None => recent.unreadable_bills += 1,
-            }
+            let body = self.by_itself(data, cycle, &bill).await;
+            recent.unreadable_bills += u64::from(body.and_then(|body| recent.add(self.context, &body)).is_none());
         }
         Ok(recent)
     }
@@ -130,9 +137,8 @@ fn in_bulk(
                 let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
                 month.body(listed, context.catalogues.as_ref(), writers)
             };
-            match body() {
-                Some(body) => recent.sums.add_bill(&body),
-                None => others.push((cycle, bill)),
+            if body().and_then(|body| recent.add(context, &body)).is_none() {
+                others.push((cycle, bill));
             }
         }
     }

@@ -14,7 +14,7 @@ use reckoner_client::intake::records::{RecordBody, RecordHead, Records};
 use reckoner_client::intake::unpriced::UNPRICED_LISTED;
 use reckoner_client::positions::Positions;
 use reckoner_client::proto::Position;
-use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::machine::command::Verdict;
@@ -37,12 +37,16 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Between two attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
+type ServiceCheck<'a> = dyn Fn(&str, &str) -> Result<(), Refusal> + Sync + 'a;
+
 /// What the sender of a request may do.
 #[derive(Clone, Copy)]
 pub struct Access<'a> {
     /// The customers of a sender who is restricted to some.
     pub customers: Option<&'a (dyn Fn(&str) -> bool + Sync)>,
     pub producers: &'a (dyn Fn(&str) -> bool + Sync),
+    /// Checks the service and the usage type of a restricted sender's record.
+    pub services: Option<&'a ServiceCheck<'a>>,
 }
 
 /// One request on its way.
@@ -59,6 +63,7 @@ pub struct Intake<'a> {
     rejected: Vec<u32>,
     unpriced: Vec<Dimensions>,
     deadline: Instant,
+    is_by_service: bool,
 }
 
 /// The result of a request.
@@ -90,8 +95,19 @@ impl<'a> Intake<'a> {
         let (count, deadline) = (records.count(), Instant::now() + PATIENCE);
         let (meters, ready, rejected, unpriced) = Default::default();
         let (buffer, verdicts) = (Arc::new(buffer), vec![ACCEPTED; count]);
-        let mut intake =
-            Intake { context, records, access, buffer, meters, ready, verdicts, rejected, unpriced, deadline };
+        let mut intake = Intake {
+            context,
+            records,
+            access,
+            buffer,
+            meters,
+            ready,
+            verdicts,
+            rejected,
+            unpriced,
+            deadline,
+            is_by_service: false,
+        };
         intake.route((0..count as u32).collect(), false).await?;
         Ok(intake)
     }
@@ -103,6 +119,15 @@ impl<'a> Intake<'a> {
         producers.sort_unstable();
         producers.dedup();
         producers
+    }
+
+    /// Sends each record under a producer that belongs to its service.
+    pub fn by_service(mut self) -> Intake<'a> {
+        self.is_by_service = true;
+        for own in &mut self.ready {
+            own.producer = producer_of_service(&self.buffer.dimensions(&own.record).service, &own.producer);
+        }
+        self
     }
 
     /// Counts the records. Returns a verdict for each, and one log position for each shard.
@@ -260,6 +285,9 @@ impl<'a> Intake<'a> {
             }
         }
 
+        let usage = buffer.dimensions(&record);
+        self.access.services.map_or(Ok(()), |check| check(&usage.service, &usage.usage_type))?;
+        let producer = if self.is_by_service { producer_of_service(&usage.service, &producer) } else { producer };
         let meter = catalogue.meter(self.meter_of(catalogue, buffer, &record, named)?);
         let (quantity, is_rounded) = record.values.fit(meter.scale, meter.round)?;
         let routed = RoutedRecord { at, slot: destination.slot, scale: meter.scale, quantity, producer, record };
@@ -351,6 +379,13 @@ impl<'a> Intake<'a> {
         }
         has_time
     }
+}
+
+/// The length of the service keeps two pairs of names apart. A name that would be too long is replaced by its hash.
+fn producer_of_service(service: &str, producer: &ProducerId) -> ProducerId {
+    let name = format!("service/{}/{service}/{producer}", service.len());
+    let hashed = || ProducerId::new(&format!("service/{}", blake3::hash(name.as_bytes()).to_hex()));
+    ProducerId::new(&name).or_else(|_| hashed()).expect("a hash is a name")
 }
 
 /// Whether a newer route or catalogue could change the rejection.

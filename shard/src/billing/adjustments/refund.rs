@@ -12,8 +12,8 @@ mod v1;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use self::allocation::{Allocation, chosen_charge};
-pub use self::allocation::{LineError, check_line};
+use self::allocation::{Allocation, chosen_charges};
+pub use self::allocation::{LineError, check_line, check_service};
 use self::amounts::append_unallocated;
 use self::charges::{can_return, reversed_charges, reversed_gross};
 pub(in crate::billing) use self::moves::add_moves;
@@ -54,20 +54,20 @@ pub fn refund_under(
     let header = |amount: Money| credit_note(machine, billed, asked, (amount, left));
     let amount = asked.amount.min(left);
 
-    let wanted = if asked.line.is_none() { amount } else { Money::ZERO };
+    let chosen = chosen_charges(billed, asked).ok()?;
+    let wanted = if chosen.is_none() { amount } else { Money::ZERO };
     let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted], wanted);
     let allocation = (machine > FIRST_MACHINE).then(|| Allocation::new(billed, open()?, posted)).flatten();
     let Some(allocation) = allocation else {
-        let mut note = header(amount).filter(|_| asked.line.is_none())?;
+        let mut note = header(amount).filter(|_| chosen.is_none())?;
         append_unallocated(&mut note, asked.number, -amount);
         return Some(BillBody { balances: v1::postings(billed, amount, posted)?, ..note });
     };
 
-    let chosen = asked.line.map(|line| chosen_charge(billed, line)).transpose().ok()?;
-    let amount = chosen.as_ref().map_or(amount, |charge| amount.min(allocation.gross_of(charge)));
+    let amount = chosen.as_ref().map_or(amount, |charges| amount.min(allocation.gross_of(charges)));
     let mut note = header(amount)?;
     let taken = match &chosen {
-        Some(charge) => allocation.take_from(charge, amount),
+        Some(charges) => allocation.take_from(charges, amount),
         None => allocation.take(amount, amount == left)?,
     };
     note.balances = allocation.postings(&taken, chosen.as_ref(), posted)?;

@@ -400,6 +400,8 @@ pub enum UnpricedReason {
     BelowZero,
     /// More different values, or a higher level, than can be counted exactly.
     TooMuch,
+    /// The service has a seller, and the contract has no agreement for it.
+    NoAgreement,
 }
 
 impl UnpricedReason {
@@ -409,6 +411,7 @@ impl UnpricedReason {
             UnpricedReason::NoSku => "no_sku",
             UnpricedReason::BelowZero => "below_zero",
             UnpricedReason::TooMuch => "too_much",
+            UnpricedReason::NoAgreement => "no_agreement",
         }
     }
 }

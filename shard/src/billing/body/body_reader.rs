@@ -293,6 +293,7 @@ impl Reader<'_> {
                 1 => UnpricedReason::NoSku,
                 2 => UnpricedReason::BelowZero,
                 20 => UnpricedReason::TooMuch,
+                21 => UnpricedReason::NoAgreement,
                 _ => return Err(malformed("unpriced usage has an unknown reason")),
             },
         })

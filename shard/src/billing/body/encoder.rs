@@ -164,6 +164,7 @@ impl RareFields<'_> {
                 UnpricedReason::NoSku => 1,
                 UnpricedReason::BelowZero => 2,
                 UnpricedReason::TooMuch => 20,
+                UnpricedReason::NoAgreement => 21,
             },
         }
     }

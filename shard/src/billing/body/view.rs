@@ -257,7 +257,7 @@ pub struct UnpricedView {
     /// In the meter's unit.
     pub quantity: String,
     pub records: u64,
-    /// `no_sku`, `below_zero`, `too_much`.
+    /// `no_sku`, `below_zero`, `too_much`, `no_agreement`.
     pub reason: &'static str,
 }
 

@@ -18,6 +18,7 @@ pub(in crate::billing) fn subject_of<'d>(catalogue: &'d Catalogue, used: &'d Pri
         group: used.group.map_or("", |group| group.as_str()),
         payer: used.payer.as_str(),
         at: used.at,
+        has_seller: catalogue.has_seller(used.measured.meter),
     }
 }
 

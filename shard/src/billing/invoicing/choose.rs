@@ -73,7 +73,7 @@ fn taxes_of_prepayments(
         let Item { sku, series, .. } = body.item(line).filter(|_| line.stage == Stage::Fees)?;
         let group = input.hierarchy.group_of(&series.account, input.cycle).map_or("", |group| group.as_str());
         let (sku, dimensions, account) = (sku.as_str(), &*series.dimensions, series.account.as_str());
-        Some((Subject { sku, dimensions, account, group, payer, at }, line.amount))
+        Some((Subject { sku, dimensions, account, group, payer, at, has_seller: false }, line.amount))
     };
 
     let (taxes, mut all) = (contract.clauses_of(Stage::Tax, input.cycle), Vec::new());

@@ -194,6 +194,8 @@ pub struct Refund {
     pub reference: String,
     /// The line of the bill whose charge alone is credited. From machine version 2 on.
     pub line: Option<u32>,
+    /// The service whose charges alone are credited, unless a line is named. From machine version 2 on.
+    pub service: Option<String>,
 }
 
 /// The amount of a refund that asks for everything: 10^25, the largest payable.

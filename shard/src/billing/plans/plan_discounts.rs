@@ -145,6 +145,7 @@ impl Reach<'_> {
             held.sku = PatternTexts(if own.is_empty() { vec![discount.id.to_string()] } else { own });
         }
 
+        held.service = PatternTexts(plan.services.iter().map(|own| own.to_string()).collect());
         let mechanism = match discount.size {
             DiscountSize::Share(share) => {
                 Mechanism::Percent(Box::new(Percent { stage, share, base: PercentBase::Remaining, trigger: None }))

@@ -15,6 +15,7 @@ use crate::base::time::{Period, Timestamp};
 use crate::billing::body::bill::{CounterValue, UnpricedReason, UnpricedUsage};
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::plans::plan_terms::{PlanTerms, User};
+use crate::contract::agreement::Agreements;
 use crate::contract::scope::Subject;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::catalogue::{MeterIndex, SkuIndex};
@@ -81,6 +82,7 @@ pub(in crate::billing) fn gather<'a>(
     let dated = contract.iter().flat_map(|own| &own.clauses).filter(|own| !own.days.is_empty());
     let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
+    let agreements = contract.map_or(Agreements::NONE, |own| &own.agreements);
     let is_sorted = order == CounterOrder::Sorted;
     let has_one_each = !is_sorted && counters.is_sorted_by(|one, next| one.series < next.series);
     if !is_sorted && !has_one_each {
@@ -135,13 +137,14 @@ pub(in crate::billing) fn gather<'a>(
             selectors.push(TierSelector { account: account.as_str(), payer, group, measured: measured.clone() });
         }
 
-        // Usage without a SKU or a valid measure is reported as unpriced.
+        // Usage without an agreement, a SKU or a valid measure is reported as unpriced.
         let series = first.series;
         let user = User { account, group, payer, root: &hierarchy.root };
         let mut settle = |sku: Option<SkuIndex>, measured: MeasuredSeries, records: u64, time: Period| {
             let at = if meter.tells_days() { time.from } else { plans.last_moment(user, &period) };
             let sku = sku.map(|sku| plans.sku_at(user, sku, at));
             let reason = match sku {
+                _ if !agreements.allow(catalogue, first.meter) => Some(UnpricedReason::NoAgreement),
                 None => Some(UnpricedReason::NoSku),
                 Some(_) => wrong,
             };
@@ -180,7 +183,8 @@ pub(in crate::billing) fn gather<'a>(
             let Some(sku) = sku.filter(|_| meter.tells_days() && wrong.is_none()) else { return Vec::new() };
             let (id, group) = (catalogue.sku(sku).id.as_str(), group.map_or("", GroupName::as_str));
             let (account, payer) = (account.as_str(), payer.as_str());
-            let subject = Subject { sku: id, dimensions: &series.dimensions, account, group, payer, at: period.from };
+            let (dimensions, has_seller) = (&*series.dimensions, catalogue.has_seller(first.meter));
+            let subject = Subject { sku: id, dimensions, account, group, payer, at: period.from, has_seller };
             plans.cuts(user, (sku, &subject), &dated, &period)
         };
         let parts = if meter.names_hours && wrong.is_none() {

@@ -111,6 +111,14 @@ impl ListedItem {
     pub fn subject<'a>(&self, prices: &'a PriceList, name: &'a AccountId) -> Subject<'a> {
         let (own, name) = (&prices[self.id], name.as_str());
         let sku = prices.catalogue.sku(own.sku).id.as_str();
-        Subject { sku, dimensions: &own.dimensions, account: name, group: "", payer: name, at: self.at }
+        Subject {
+            sku,
+            dimensions: &own.dimensions,
+            account: name,
+            group: "",
+            payer: name,
+            at: self.at,
+            has_seller: false,
+        }
     }
 }

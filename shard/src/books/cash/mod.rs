@@ -6,6 +6,7 @@ mod mandates;
 mod notices;
 mod payback;
 pub mod payment;
+mod payout;
 mod provider_changes;
 mod purchase;
 pub mod reference;

@@ -110,12 +110,13 @@ impl Payer {
 
     /// What the terms pay back now by themselves. After a failure that is left to a person.
     pub(in crate::books) fn payback_due(&self, terms: &PaymentTerms, currency: Currency, today: Day) -> Money {
-        let is_due = terms.credit == FreeMoney::PayBack
+        let is_due = terms.credit != FreeMoney::NextBill
             && self.pages.is_empty()
             && self.held_until(today).is_none()
             && self.for_lost_items().next().is_none()
             && !self.payments.iter().any(|own| self.may_be_booked_twice(own));
         match is_due && !self.has_failed_payback(currency) {
+            true if terms.credit == FreeMoney::PayOut => self.may_pay_out(terms, currency),
             true => self.may_go_back(currency, usize::MAX),
             false => Money::ZERO,
         }
@@ -123,12 +124,9 @@ impl Payer {
 }
 
 impl Session<'_> {
-    /// Plans that an amount goes back, in as many payments as it came by.
-    pub(in crate::books) fn plan_paybacks(
-        &mut self,
-        (mut amount, currency): (Money, Currency),
-        by: Option<&Reference>,
-    ) {
+    /// Plans that an amount goes back, in as many payments as it came by. Terms that pay out do that first.
+    pub(in crate::books) fn plan_paybacks(&mut self, (amount, currency): (Money, Currency), by: Option<&Reference>) {
+        let mut amount = self.plan_payout((amount, currency), by);
         if amount.is_zero() {
             return;
         }
@@ -173,16 +171,20 @@ impl Session<'_> {
     /// Whether a planned payback would still be planned. A bill takes the money first if it is older or overdue.
     fn may_be_paid_back(&self, payback: &Payment) -> bool {
         let (payer, currency) = (&self.payer, payback.currency);
-        let Some(source) = payback.of.and_then(|id| payer.payment(id)) else { return false };
+        let is_covered = match payback.of.and_then(|id| payer.payment(id)) {
+            // A payback that counted as refused may have arrived after all.
+            Some(source) => {
+                payer.paid_back()[&source.id] <= source.amount && payer.way_back(currency)(source) == payback.instrument
+            }
+            None => payback.is_payout() && payer.covers_payout(payback, self.terms()),
+        };
         let is_first = |item: &Item| {
             let is_older_bill = matches!(item.key, ItemKey::Bill(_)) && item.booked < payback.day;
             is_older_bill || item.is_overdue(self.today)
         };
 
-        // A payback that counted as refused may have arrived after all.
-        payer.paid_back()[&source.id] <= source.amount
+        is_covered
             && payer.held_until(self.today).is_none()
-            && payer.way_back(currency)(source) == payback.instrument
             && payer.promised(currency) <= total(payer.sources(currency).map(|item| item.rest))
             && !payer.ledger.open(currency).any(|item| !item.is_contested && is_first(item))
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::time::{CycleId, Timestamp};
+use crate::billing::sales::ListingKey;
 use crate::books::cash::instrument::InstrumentState;
 use crate::books::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
 use crate::books::day::Day;
@@ -123,6 +124,20 @@ pub enum EventKind {
         amount: Money,
         currency: Currency,
     },
+    /// A marketplace seller's sale on a bill has changed, or its collected part has.
+    Sale(SaleChange),
+}
+
+/// A sale whose amount or collected part has changed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SaleChange {
+    /// The position of the bill among those of its payer.
+    pub number: u64,
+    pub listing: ListingKey,
+    pub sale: Money,
+    pub collected: Money,
+    /// Of the collected part.
+    pub change: Money,
 }
 
 /// What events say of a payment: nothing of its card or its account.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::event::{Event, EventKind, PaymentSummary};
+use super::event::{Event, EventKind, PaymentSummary, SaleChange};
 use crate::base::id::AccountId;
 use crate::books::cash::payment::{Direction, PaymentState};
 use crate::books::ledger::ItemKey;
@@ -38,7 +38,7 @@ pub const EVENT_TYPES: [&str; 25] = [
 
 /// Every type that an event can have.
 pub fn event_types() -> Vec<&'static str> {
-    [&EVENT_TYPES[..], &["usage.unpriced", "dispute.withheld"]].concat()
+    [&EVENT_TYPES[..], &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected"]].concat()
 }
 
 impl Event {
@@ -73,6 +73,8 @@ impl Event {
             EventKind::BankEntryPlaced { .. } => "bank.placed",
             EventKind::FeedRestored { .. } => "feed.restored",
             EventKind::UsageUnpriced { .. } => "usage.unpriced",
+            EventKind::Sale(own) if own.change.is_zero() => "sale.billed",
+            EventKind::Sale(_) => "sale.collected",
         }
     }
 
@@ -148,6 +150,13 @@ impl Event {
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
                 format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
             }
+            EventKind::Sale(SaleChange { number, listing, sale, collected, .. }) => {
+                let ([sale, collected], bill) = (
+                    [sale, collected].map(|own| own.in_currency(listing.currency)),
+                    self.name(&ItemKey::Bill(*number)),
+                );
+                format!("{collected} of the sale of {sale} by {} on {bill} are collected", listing.seller)
+            }
             EventKind::UsageUnpriced { cycle, series } => format!("{series} unpriced usage series in {cycle}"),
             EventKind::FeedRestored { from } => {
                 format!("the cluster was restored; numbers from {from} on may have meant other events")
@@ -213,6 +222,16 @@ impl Event {
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
                 json!({ "entry": id, "placed": if *is_providers { "provider" } else { "other" } })
             }
+            EventKind::Sale(SaleChange { number, listing, sale, collected, change }) => json!({
+                "number": self.name(&ItemKey::Bill(*number)),
+                "seller": listing.seller,
+                "service": listing.service,
+                "offer": listing.offer,
+                "sale": sale.digits(listing.currency),
+                "collected": collected.digits(listing.currency),
+                "change": change.digits(listing.currency),
+                "currency": listing.currency,
+            }),
             EventKind::FeedRestored { from } => json!({ "from": from }),
             EventKind::UsageUnpriced { cycle, series } => json!({ "cycle": cycle, "series": series }),
         }

@@ -18,12 +18,14 @@ use crate::base::wide::power_of_ten;
 use crate::books::bank::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
 use crate::books::day::Day;
 use crate::books::ledger::MEMORY_DAYS;
-use crate::books::notify::event::{Event, EventKind};
+use crate::books::notify::event::{Event, EventKind, SaleChange};
 use crate::books::notify::feed::{Feed, FeedEntry};
 use crate::books::notify::mail::FailedMail;
 use crate::books::notify::watch::{Watch, WatchRule};
 use crate::books::payer::{PackedPayer, Payer, Queue, QueueTimes};
 use crate::books::revenue::RevenueTotals;
+use crate::books::sales::payer_sales::PayerSales;
+use crate::books::sales::totals::{SalesRow, SlotSales};
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, invalid};
 
 /// Rows of one part of a snapshot.
@@ -55,6 +57,7 @@ pub struct SlotBooks {
     pub unpriced: SortedMap<(u32, CycleId), u32>,
     pub failed_mail: FailedMail,
     pub revenue: RevenueTotals,
+    pub sales: SlotSales,
 }
 
 /// Bills of one entry, of plain customers without books of their own: 16 bytes each. A customer that gets books takes
@@ -88,6 +91,7 @@ enum BooksPart {
     Unpriced(Vec<((u32, CycleId), u32)>),
     FailedMail(FailedMail),
     Revenue(RevenueTotals),
+    Sales(Vec<SalesRow>),
 }
 
 impl PlainItems {
@@ -160,6 +164,7 @@ impl SlotBooks {
             // An empty payer leaves all queues.
             self.put_payer(key.clone(), PackedPayer(&Payer::default().pack()));
             self.payers.remove(&key);
+            self.sales.put_payer(&key, &PayerSales::default());
         }
         self.put_watches(root, Vec::new());
     }
@@ -197,6 +202,34 @@ impl SlotBooks {
 
     pub fn tell(&mut self, at: Timestamp, customer: Option<&AccountId>, payer: Option<&AccountId>, kind: EventKind) {
         self.feed.push(&FeedEntry::Event(Event { at, customer: customer.cloned(), payer: payer.cloned(), kind }));
+    }
+
+    /// Stores a payer's sales, and adds their changes to the feed and to the sellers' totals.
+    pub(crate) fn put_sales(
+        &mut self,
+        (customer, key): (&AccountId, &PayerKey),
+        sales: &PayerSales,
+        changes: Vec<SaleChange>,
+        at: Timestamp,
+    ) {
+        self.sales.put_payer(key, sales);
+        for own in changes {
+            self.sales.add(&own.listing, own.change, self.feed.last + 1);
+            self.tell(at, Some(customer), Some(&key.1), EventKind::Sale(own));
+        }
+    }
+
+    /// Whether the restore at an instant is still to be noted here.
+    pub fn lacks_restore(&self, at: Timestamp) -> bool {
+        self.feed.lacks_restore(at) || self.feed.last == 0 && self.sales.has_incoming()
+    }
+
+    /// Notes a restore. Returns false if it is noted already.
+    pub(crate) fn note_restore(&mut self, at: Timestamp, now: Timestamp) -> bool {
+        let Some(from) = self.feed.note_restore(at, now) else { return false };
+        self.tell(now, None, None, EventKind::FeedRestored { from });
+        self.sales.note_restore(self.feed.last);
+        true
     }
 
     pub fn entry(&self, id: &str) -> Result<&BankEntry, Refusal> {
@@ -367,6 +400,7 @@ impl SlotBooks {
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
         in_parts(self.pages.iter().map(|(id, hash)| (*id, *hash)), |own| put(BooksPart::Pages(own)));
         in_parts(self.unpriced.iter().map(|(key, series)| (*key, *series)), |own| put(BooksPart::Unpriced(own)));
+        in_parts(self.sales.rows(), |own| put(BooksPart::Sales(own)));
         if !self.failed_mail.all().is_empty() {
             put(BooksPart::FailedMail(self.failed_mail.clone()));
         }
@@ -395,6 +429,7 @@ impl SlotBooks {
                 BooksPart::Unpriced(all) => all.into_iter().for_each(|(key, own)| books.unpriced.insert(key, own)),
                 BooksPart::FailedMail(own) => books.failed_mail = own,
                 BooksPart::Revenue(own) => books.revenue = own,
+                BooksPart::Sales(rows) => rows.into_iter().try_for_each(|row| books.sales.read_row(row))?,
             }
         }
         let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));

@@ -136,7 +136,15 @@ fn history() -> Vec<TestShard> {
     store.close("2024-10");
     store.run_for("2024-09", Cause::Late);
     let (amount, reason) = ("0.5".parse().unwrap(), "outage".to_owned());
-    let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason, line: None };
+    let refund = Refund {
+        payer: account("acme"),
+        number: 1,
+        amount,
+        reference: reason.clone(),
+        reason,
+        line: None,
+        service: None,
+    };
     assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
     let october = store.listed("2024-10")[0].0;
     assert_eq!(store.run_for("2024-10", Cause::Void(Void::new(account("acme"), october, "address".into()))).len(), 2);

@@ -180,6 +180,9 @@ pub struct BillDetails {
     pub correction: Option<Box<PlainCorrection>>,
     #[prost(uint32, tag = "5")]
     pub unpriced: u32,
+    /// Postcard, as in the ledger.
+    #[prost(bytes = "vec", tag = "6")]
+    pub sales: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -196,6 +199,8 @@ pub struct PlainCorrection {
     pub inputs: Option<Inputs>,
     #[prost(int64, tag = "6")]
     pub not_before: i64,
+    #[prost(bytes = "vec", tag = "7")]
+    pub sales: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -323,6 +328,8 @@ pub struct Cause {
     pub void: Option<Box<Void>>,
     #[prost(message, optional, boxed, tag = "10")]
     pub one_off: Option<Box<OneOff>>,
+    #[prost(string, optional, tag = "11")]
+    pub service: Option<String>,
 }
 
 /// The versions that a cycle is billed with.
@@ -375,6 +382,9 @@ pub struct BilledRoot {
     pub payables: Vec<Vec<u8>>,
     #[prost(uint32, optional, tag = "9")]
     pub unpriced: Option<u32>,
+    /// Postcard, as in the ledger.
+    #[prost(bytes = "vec", tag = "10")]
+    pub sales: Vec<u8>,
 }
 
 /// A bill's content, and its envelope once it is issued.

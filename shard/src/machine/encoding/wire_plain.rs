@@ -13,7 +13,7 @@ pub use super::wire::{BilledPlain, CutPlain, Enrol, Profile};
 pub use super::wire_plain_rows::{PlainCut, PlainExtras, PlainRoots, SharedTerms};
 use super::wire_values::{
     account, cycle, hash, inputs_from_wire, inputs_to_wire, money_from_wire, money_to_wire, posting_from_wire,
-    posting_to_wire, slot, text,
+    posting_to_wire, sales_from_wire, sales_to_wire, slot, text,
 };
 use super::{wire, wire_state};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
@@ -107,10 +107,18 @@ impl wire::BillDetails {
             postings: own.postings.iter().map(posting_to_wire).collect(),
             inputs: Some(inputs_to_wire(&own.inputs)),
             not_before: own.not_before.0,
+            sales: sales_to_wire(&own.sales),
         });
         let currency = details.currency.map(|own| own.to_string()).unwrap_or_default();
         let postings = details.postings.iter().map(posting_to_wire).collect();
-        wire::BillDetails { at, currency, postings, correction: correction.map(Box::new), unpriced: details.unpriced }
+        wire::BillDetails {
+            at,
+            currency,
+            postings,
+            correction: correction.map(Box::new),
+            unpriced: details.unpriced,
+            sales: sales_to_wire(&details.sales),
+        }
     }
 
     fn read(&self) -> Result<command::BillDetails, String> {
@@ -123,6 +131,7 @@ impl wire::BillDetails {
                 postings: postings(&own.postings)?,
                 inputs: inputs_from_wire(own.inputs.as_ref())?,
                 not_before: Timestamp(own.not_before),
+                sales: sales_from_wire(&own.sales)?,
             })
         };
         Ok(command::BillDetails {
@@ -130,6 +139,7 @@ impl wire::BillDetails {
             postings: postings(&self.postings)?,
             correction: self.correction.as_deref().map(correction).transpose()?,
             unpriced: self.unpriced,
+            sales: sales_from_wire(&self.sales)?,
         })
     }
 }

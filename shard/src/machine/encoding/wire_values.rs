@@ -92,6 +92,19 @@ pub(super) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> 
     })
 }
 
+/// No sales take no bytes, so entries without any are the same as under machine version 1.
+pub(super) fn sales_to_wire<T: serde::Serialize>(sales: &[T]) -> Vec<u8> {
+    if sales.is_empty() {
+        Vec::new()
+    } else {
+        postcard::to_allocvec(sales).expect("a vector takes any number of bytes")
+    }
+}
+
+pub(super) fn sales_from_wire<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
+    if bytes.is_empty() { Ok(Vec::new()) } else { postcard::from_bytes(bytes).map_err(text) }
+}
+
 pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
     wire::BilledRoot {
         root: billed.root.to_string(),
@@ -102,6 +115,7 @@ pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
         archive: billed.archive.map_or(Vec::new(), |hash| hash.to_vec()),
         failure: billed.failure.clone(),
         payables: billed.payables.iter().copied().map(money_to_wire).collect(),
+        sales: sales_to_wire(&billed.sales),
         unpriced: billed.unpriced,
     }
 }
@@ -116,6 +130,7 @@ pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, 
         archive: some_hash(&billed.archive)?,
         failure: billed.failure.clone(),
         payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
+        sales: sales_from_wire(&billed.sales)?,
         unpriced: billed.unpriced,
     })
 }
@@ -136,6 +151,7 @@ pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
             reason: refund.reason.clone(),
             reference: refund.reference.clone(),
             line: refund.line,
+            service: refund.service.clone(),
             ..kind(7)
         },
         Cause::Void(void) => {
@@ -191,6 +207,7 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
             reason: cause.reason.clone(),
             reference: cause.reference.clone(),
             line: cause.line,
+            service: cause.service.clone(),
         }),
         8 => {
             let own = cause.void.as_ref().ok_or("the details of a void are missing")?;

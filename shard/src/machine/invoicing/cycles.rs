@@ -166,7 +166,7 @@ fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBi
         (bill.clone(), bill.kind(run), *payable, reverses)
     };
     let bills = bills.iter().zip(&billed.payables).map(new).collect();
-    Some(NewBills { root, cycle: billed.cycle, inputs, bills })
+    Some(NewBills { root, cycle: billed.cycle, inputs, bills, sales: billed.sales.clone() })
 }
 
 /// The other cycles of whose charges a payer's new bill gives something back.

@@ -81,6 +81,7 @@ fn what_was_done_to_a_stored_month_is_not_done_twice() {
         reason,
         reference,
         line: None,
+        service: None,
     });
     assert_eq!(store.run_for("2024-09", cause.clone()), money(&["-4"]));
     live(&mut store, 1);

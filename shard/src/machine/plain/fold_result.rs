@@ -3,12 +3,13 @@
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::billing::invoicing::cycle::Posting;
+use crate::billing::sales::{ListingKey, Sale};
 use crate::machine::command::PlainBill;
 
 /// A customer with more series is closed by itself, so that it holds up nobody else.
 pub(super) const PLAIN_SERIES_MAX: u32 = 1_024;
 
-/// Bytes of one customer's postings in the entry that issues a whole cut. With more it is closed by itself.
+/// Bytes of one customer's postings and sales in the entry that issues a whole cut. With more it is closed by itself.
 pub(super) const POSTING_BYTES_MAX: usize = 3_000;
 
 /// Under machine version 1: which bills of the plain writer are compared with those of the general fold.
@@ -39,4 +40,10 @@ pub struct PlainFold {
 pub(super) fn posting_bytes(postings: &[Posting]) -> usize {
     let names = |own: &Posting| own.balance.of.len() + own.balance.payer.as_ref().map_or(0, |own| own.as_str().len());
     postings.iter().map(|own| 64 + names(own)).sum()
+}
+
+/// The same for sales.
+pub(super) fn sale_bytes(sales: &[Sale]) -> usize {
+    let names = |own: &ListingKey| own.seller.as_str().len() + own.service.len() + own.offer.len();
+    sales.iter().map(|own| 32 + names(&own.listing)).sum()
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
-use super::fold_result::{POSTING_BYTES_MAX, posting_bytes};
+use super::fold_result::{POSTING_BYTES_MAX, posting_bytes, sale_bytes};
 use super::plain_page::{ClosedRow, unreadable};
 use super::plain_rating::CorrectionBasis;
 use super::plain_root::{GENERAL_MACHINE, PLAIN_RECORD, PlainRoot, STANDARD_VERSION};
@@ -28,6 +28,7 @@ use crate::billing::invoicing::cycle::{
 };
 use crate::billing::invoicing::kind::Cause;
 use crate::billing::prepared::CounterOrder;
+use crate::billing::sales::{Sale, sales_of};
 use crate::machine::command::{PlainCorrection, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
@@ -87,7 +88,7 @@ impl ClosedRow {
     pub fn correct(
         &self,
         (data, blobs): (&SlotData, &dyn Blobs),
-        (plain, close): (&PlainRoot, &[Posting]),
+        (plain, close, close_sales): (&PlainRoot, &[Posting], &[Sale]),
         writers: &mut PlainWriters,
     ) -> Result<Option<CorrectionWithBody>, NoSource> {
         let (cycle, cut) = (self.plain.until, self.cut());
@@ -104,7 +105,10 @@ impl ClosedRow {
         }
 
         // Only a bill run reports unpriced usage, and uses prices that were added since the close.
-        let lacks_price = counters.iter().any(|own| catalogue.lacks_price(own.meter, &own.series));
+        let agreements = self.plain.agreements(cycle);
+        let lacks_price = counters
+            .iter()
+            .any(|own| catalogue.lacks_price(own.meter, &own.series) || !agreements.allow(&catalogue, own.meter));
         if lacks_price || earlier.iter().any(|body| !body.unpriced.is_empty()) {
             return Ok(None);
         }
@@ -129,7 +133,9 @@ impl ClosedRow {
         let (body, postings) = (bodies.first(), postings(&bodies));
         let changes_later_cycles =
             postings.iter().any(is_climbed) || cycles.is_some_and(|own| !own.dependents(cycle, &postings).is_empty());
-        let fits = posting_bytes(&postings) + posting_bytes(close) <= POSTING_BYTES_MAX;
+        let sales = body.map(|body| sales_of(body, &catalogue, None, || agreements)).unwrap_or_default();
+        let fits = posting_bytes(&postings) + sale_bytes(&sales) + posting_bytes(close) + sale_bytes(close_sales)
+            <= POSTING_BYTES_MAX;
         if changes_later_cycles || !fits || bodies.len() > 1 {
             return Ok(None);
         }
@@ -139,6 +145,7 @@ impl ClosedRow {
             payable: body.map_or(Money::ZERO, |body| body.payable),
             currency: body.map_or(catalogue.currency, |body| body.currency),
             postings,
+            sales,
             inputs,
             not_before: self.body.map_or(Timestamp::FIRST, |_| Timestamp(self.issued_at.0.saturating_add(1))),
         };

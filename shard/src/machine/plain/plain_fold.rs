@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 pub use super::fold_result::{DoubleFold, PlainFold};
-use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes};
+use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes, sale_bytes};
 use super::plain_corrections::ClosedRows;
 use super::plain_root::{GENERAL_MACHINE, PlainRoot};
 pub use super::plain_writers::PlainWriters;
@@ -16,6 +16,7 @@ use crate::base::money::Money;
 use crate::base::time::CycleId;
 use crate::billing::body::bill::postings;
 use crate::billing::body::codec::body_hash;
+use crate::billing::sales::sales_of;
 use crate::machine::command::{BillDetails, PlainBill};
 use crate::machine::invoicing::contents::PageReader;
 use crate::machine::invoicing::fold_source::NoSource;
@@ -110,7 +111,7 @@ impl View {
             let PlainFold { bills, corrections, .. } = &mut folds[at];
             for (plain, position) in customers {
                 let (Some(row), bill): (_, &mut PlainBill) = (rows.of(plain), &mut bills[position]) else { continue };
-                let correct = || row.correct((data, blobs), (plain, bill.postings()), writers);
+                let correct = || row.correct((data, blobs), (plain, bill.postings(), bill.sales()), writers);
                 if let Some(Some((correction, body))) = unless_failed(correct)? {
                     corrections.extend(correction.body.zip(body));
                     Arc::make_mut(bill.details.get_or_insert_default()).correction = Some(correction);
@@ -176,14 +177,17 @@ impl SlotFold<'_> {
         let Some((bodies, is_stored)) = folded else { return Ok(None) };
         let encoder = &mut self.writers.encoder;
         let (body, postings) = (bodies.first(), postings(&bodies));
-        let fits = posting_bytes(&postings) <= POSTING_BYTES_MAX && plain.packed_carried().len() <= CARRIED_BYTES_MAX;
+        let sales = body.map(|body| sales_of(body, catalogue, None, || plain.agreements(cycle))).unwrap_or_default();
+        let fits = posting_bytes(&postings) + sale_bytes(&sales) <= POSTING_BYTES_MAX
+            && plain.packed_carried().len() <= CARRIED_BYTES_MAX;
         if !fits || bodies.len() > 1 || body.is_some_and(|body| body.payer != plain.name) {
             return Ok(None);
         }
         let currency = body.map(|body| body.currency).filter(|currency| *currency != catalogue.currency);
         let unpriced = body.map_or(0, |body| body.unpriced.len() as u32);
-        let has_details = currency.is_some() || !postings.is_empty() || unpriced > 0;
-        let details = has_details.then(|| Arc::new(BillDetails { currency, postings, correction: None, unpriced }));
+        let has_details = currency.is_some() || !postings.is_empty() || unpriced > 0 || !sales.is_empty();
+        let details =
+            has_details.then(|| Arc::new(BillDetails { currency, postings, correction: None, unpriced, sales }));
         let (payable, bytes) = (body.map_or(Money::ZERO, |body| body.payable), body.map(|body| encoder.encode(body)));
         let mut bill = PlainBill { number, body: bytes.map(body_hash), payable, archive: None, details };
         if is_stored {

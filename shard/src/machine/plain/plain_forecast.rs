@@ -58,7 +58,7 @@ impl Forecaster<'_> {
             return Some(bills);
         }
         let row = previous.row_of(&plain.name, self.writers).filter(|_| plain.can_be_corrected_in_bulk())?;
-        let correct = || row.correct((self.data, self.blobs), (&plain, &postings(&close)), self.writers);
+        let correct = || row.correct((self.data, self.blobs), (&plain, &postings(&close), &[]), self.writers);
         let (_, correction) = unless_failed(correct).ok()???;
         bills.extend(close.into_iter().chain(correction.map(|bytes| decode(&bytes)).transpose().ok()?));
         Some(bills)

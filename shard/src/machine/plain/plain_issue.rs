@@ -90,7 +90,8 @@ impl<'a> Issuer<'a> {
             let (root, payable, reverses) =
                 (number, bill.payable, given_back(self.cycle, bill.postings(), &after.name));
             let payment_days = before.payment_days().unwrap_or(payment_days);
-            self.bills.push(NewPlainBill { root, number: after.bills, payable, currency, payment_days, reverses });
+            let (number, sales) = (after.bills, bill.sales().to_vec());
+            self.bills.push(NewPlainBill { root, number, payable, currency, payment_days, reverses, sales });
         }
 
         let correction = bill.correction().filter(|_| before.late_due() > 0);
@@ -170,8 +171,9 @@ impl<'a> Issuer<'a> {
             correction.payable,
             given_back(cycle, &correction.postings, &plain.name),
         )];
-        let inputs = correction.inputs.clone();
-        self.correction_bills.push(NewBills { root, cycle, inputs, bills });
+        let (inputs, sales) =
+            (correction.inputs.clone(), correction.sales.iter().map(|own| (0, own.clone())).collect());
+        self.correction_bills.push(NewBills { root, cycle, inputs, bills, sales });
         bill
     }
 }

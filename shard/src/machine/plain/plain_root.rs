@@ -5,6 +5,7 @@
 //! A command that changes it makes it an exception with a [`RootRow`], until its next close (`plain_return.rs`).
 //! Readers cannot tell the two apart.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use crate::base::id::{AccountId, CatalogueName, WaveName};
 use crate::base::residence::Residence;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
+use crate::contract::agreement::Agreements;
 use crate::contract::standard::StandardContract;
 use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow, starts_in_shadow};
 use crate::pricing::catalogue::Catalogue;
@@ -203,6 +205,17 @@ impl PlainRoot {
     pub(super) fn own_contract_at(&self, cycle: CycleId) -> Option<Option<&ContractVersion>> {
         let latest = self.documents()?.contracts.iter().rfind(|version| version.effective <= cycle)?;
         Some(latest.until.is_none_or(|until| cycle < until).then_some(latest))
+    }
+
+    /// The agreements of the contract that governs a cycle.
+    pub(super) fn agreements(&self, cycle: CycleId) -> Cow<'_, Agreements> {
+        match self.own_contract_at(cycle) {
+            Some(own) => Cow::Owned(own.map(|own| Agreements::in_contract(&own.document)).unwrap_or_default()),
+            None => {
+                let standard = self.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| cycle < end));
+                Cow::Borrowed(standard.map_or(Agreements::NONE, |own| &own.agreements))
+            }
+        }
     }
 
     /// Its standard contract, filled in.

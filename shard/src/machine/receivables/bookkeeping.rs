@@ -10,18 +10,18 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::money::Money;
 use crate::base::party::{BillToDocument, PAYMENT_DAYS_DEFAULT};
-use crate::base::payment_terms::is_word;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{Inputs, IssuedBill};
 use crate::billing::invoicing::kind::Kind;
+use crate::billing::sales::Sale;
 use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::books::day::Day;
 use crate::books::ledger::{PaymentId, Reversal};
 use crate::books::notify::event::EventKind;
 use crate::books::notify::feed::FeedEntry;
-use crate::books::notify::watch::{Measurement, NEWCOMER, WATCHES_MAX, Watch, WatchRule};
 use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
+use crate::books::sales::payer_sales::PayerSales;
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
 use crate::books::storage::payer_table::PayerKey;
 use crate::books::storage::slot_books::{PlainItems, SlotBooks};
@@ -54,6 +54,8 @@ pub(in crate::machine) struct NewBills {
     pub inputs: Inputs,
     /// Each with its kind, its amount payable, and what it takes back.
     pub bills: Vec<(IssuedBill, Kind, Money, Option<Reversal>)>,
+    /// Each with the position of its bill, in order.
+    pub sales: Vec<(u32, Sale)>,
 }
 
 /// A bill of a plain customer that goes into the page that is being filled.
@@ -64,7 +66,10 @@ pub(in crate::machine) struct NewPlainBill {
     pub currency: Currency,
     pub payment_days: u32,
     pub reverses: Option<Reversal>,
+    pub sales: Vec<Sale>,
 }
+
+pub(super) type BillWithSales = (BookedBill, Vec<Sale>);
 
 impl Blobs for BTreeMap<Hash, Arc<Catalogue>> {
     fn catalogue(&self, hash: &Hash) -> Option<Arc<Catalogue>> {
@@ -84,9 +89,9 @@ impl SlotData {
             || (key.1 == *self.roots[key.0].name() && self.books.plain_bills_of(key.0).next().is_some())
     }
 
-    /// Whether a payer's bill is booked.
-    fn is_booked(&self, key: &PayerKey, payable: Money, catalogue: Option<&Catalogue>) -> bool {
-        payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.keeps_books(key, catalogue)
+    /// Whether a payer's bill is booked. One with sales is, even if the catalogue has lost its terms since.
+    fn is_booked(&self, key: &PayerKey, (payable, sales): (Money, &[Sale]), catalogue: Option<&Catalogue>) -> bool {
+        payable.0.saturating_abs() < AMOUNT_LIMIT.0 && (!sales.is_empty() || self.keeps_books(key, catalogue))
     }
 }
 
@@ -104,7 +109,7 @@ impl Bookkeeper<'_> {
     }
 
     /// The same within the machine, which has every version.
-    fn own_catalogue(&self, data: &SlotData, root: u32) -> Arc<Catalogue> {
+    pub(super) fn own_catalogue(&self, data: &SlotData, root: u32) -> Arc<Catalogue> {
         self.catalogue(data, root).expect("every version in use was loaded")
     }
 
@@ -133,10 +138,24 @@ impl Bookkeeper<'_> {
     }
 
     /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
-    fn commit(&self, data: &mut SlotData, key: &PayerKey, (payer, events): (Payer, Vec<EventKind>)) -> bool {
+    fn commit(&self, data: &mut SlotData, key: &PayerKey, end: (Payer, Vec<EventKind>)) -> bool {
+        self.commit_with(data, key, end, data.books.sales.of_payer(key))
+    }
+
+    /// The same with the payer's sales as the change has left them. Whatever has changed the ledger, their collected
+    /// parts follow here.
+    pub(super) fn commit_with(
+        &self,
+        data: &mut SlotData,
+        key: &PayerKey,
+        (payer, events): (Payer, Vec<EventKind>),
+        mut sales: PayerSales,
+    ) -> bool {
+        let has_sales = !sales.is_empty();
+        let changes = sales.collect(Some(&payer.ledger), Day::of(self.now));
         let (is_empty, packed) = (payer == Payer::default(), payer.pack());
         let packed = PackedPayer(&packed);
-        if events.is_empty() && data.books.payer(key).map_or(is_empty, |known| known == packed) {
+        if events.is_empty() && changes.is_empty() && data.books.payer(key).map_or(is_empty, |known| known == packed) {
             return false;
         }
 
@@ -147,6 +166,9 @@ impl Bookkeeper<'_> {
         }
         events.into_iter().for_each(|kind| books.tell(self.now, Some(&customer), Some(&key.1), kind));
         books.put_payer(key.clone(), packed);
+        if has_sales {
+            books.put_sales((&customer, key), &sales, changes, self.now);
+        }
         true
     }
 
@@ -161,16 +183,18 @@ impl Bookkeeper<'_> {
     /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print. Shadow
     /// bills leave no trace here.
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
-        let NewBills { root, cycle, inputs, bills } = new;
+        let NewBills { root, cycle, inputs, bills, sales } = new;
+        let mut sales = sales.into_iter().peekable();
         if inputs.is_shadow {
             return;
         }
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
         // The credit notes of a void are booked together with the new bill, or their money would settle other bills.
-        let mut void: Option<(PayerKey, Vec<BookedBill>)> = None;
-        for (IssuedBill { payer, currency, number, issued_at, .. }, kind, payable, reverses) in bills {
+        let mut void: Option<(PayerKey, Vec<BillWithSales>)> = None;
+        for (at, (IssuedBill { payer, currency, number, issued_at, .. }, kind, payable, reverses)) in (0..).zip(bills) {
+            let sales: Vec<Sale> = std::iter::from_fn(|| sales.next_if(|own| own.0 == at)).map(|own| own.1).collect();
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
-            let due = data.is_booked(&key, payable, self.catalogue(data, root).as_deref()).then(|| {
+            let due = data.is_booked(&key, (payable, &sales), self.catalogue(data, root).as_deref()).then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
                 let own = BillToDocument::of(parties, &key.1).and_then(|own| own.payment_days);
                 let issuers = || self.blobs.catalogue(&inputs.catalogue_hash).map(|own| own.payment_days);
@@ -179,15 +203,15 @@ impl Bookkeeper<'_> {
             let event = EventKind::BillIssued { number, cycle, kind: kind.name().into(), payable, currency, due };
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
             let Some(due) = due else { continue };
-            let bill = BookedBill { number, cycle, payable, currency, day, due, reverses };
+            let bill = (BookedBill { number, cycle, payable, currency, day, due, reverses }, sales);
             match void.take_if(|(payer, _)| *payer == key && kind != Kind::Void) {
-                Some((_, notes)) => self.update(data, &key, |own| own.book_void(notes, Some(bill))),
+                Some((_, notes)) => self.book_void(data, &key, notes, Some(bill)),
                 None if kind == Kind::Void => void.get_or_insert((key, Vec::new())).1.push(bill),
-                None => self.update(data, &key, |own| own.book(bill)),
+                None => self.book_one(data, &key, bill),
             }
         }
         if let Some((key, notes)) = void {
-            self.update(data, &key, |own| own.book_void(notes, None));
+            self.book_void(data, &key, notes, None);
         }
     }
 
@@ -196,9 +220,9 @@ impl Bookkeeper<'_> {
     pub fn book_plain(&self, data: &mut SlotData, (cycle, page): (CycleId, Hash), bills: &[NewPlainBill]) {
         let (day, mark) = (Day::of(self.now), self.terms_mark(data));
         let (mut dues, mut with_books) = (Vec::<(u32, Option<Day>)>::new(), Vec::new());
-        let mut ranges: Vec<PlainItems> = Vec::new();
+        let (mut ranges, mut with_sales) = (Vec::<PlainItems>::new(), Vec::new());
         let (this_cycle, mut shared, mut catalogue, mut decimals) = (self.now.cycle(), None, None, 0);
-        for NewPlainBill { root, number, payable, currency, payment_days, reverses } in bills {
+        for NewPlainBill { root, number, payable, currency, payment_days, reverses, sales } in bills {
             // Nearly every bill has the terms and the currency of the one before.
             let version = self.version(data, *root, this_cycle);
             if shared.replace((version, currency)) != Some((version, currency)) {
@@ -206,19 +230,30 @@ impl Bookkeeper<'_> {
             }
 
             let key = (*root, data.roots[*root].name().clone());
-            let due = data.is_booked(&key, *payable, catalogue.as_deref()).then(|| day.plus(*payment_days as i32));
+            let due =
+                data.is_booked(&key, (*payable, sales), catalogue.as_deref()).then(|| day.plus(*payment_days as i32));
             match dues.last_mut().filter(|run| run.1 == due) {
                 Some(run) => run.0 += 1,
                 None => dues.push((1, due)),
             }
 
-            let Some(due) = due.filter(|_| !payable.is_zero() || reverses.is_some()) else { continue };
-            let needs_no_books = |_: &i64| reverses.is_none() && data.books.payer(&key).is_none();
-            let Some(minor) = PlainItems::minor(*payable, decimals).filter(needs_no_books) else {
-                let (number, payable, currency, reverses) = ((*number).into(), *payable, *currency, reverses.clone());
-                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses }));
+            let Some(due) = due.filter(|_| !payable.is_zero() || reverses.is_some() || !sales.is_empty()) else {
                 continue;
             };
+            let needs_no_books = |_: &i64| {
+                reverses.is_none()
+                    && sales.iter().all(|own| own.amount > Money::ZERO)
+                    && data.books.payer(&key).is_none()
+            };
+            let booked = || {
+                let (number, payable, currency, reverses) = ((*number).into(), *payable, *currency, reverses.clone());
+                BookedBill { number, cycle, payable, currency, day, due, reverses }
+            };
+            let Some(minor) = PlainItems::minor(*payable, decimals).filter(needs_no_books) else {
+                with_books.push((key, (booked(), sales.clone())));
+                continue;
+            };
+            with_sales.extend((!sales.is_empty()).then(|| (key, booked(), sales)));
             let look_at = catalogue.as_deref().and_then(|own| first_step_at(own, due));
             let is_same = |own: &PlainItems| (own.currency, own.due, own.look_at) == (*currency, due, look_at);
             let at = ranges.iter().position(is_same).unwrap_or_else(|| {
@@ -237,7 +272,13 @@ impl Bookkeeper<'_> {
             ranges.iter_mut().for_each(|own| Arc::make_mut(&mut own.bills).shrink_to_fit());
             Arc::make_mut(&mut books.plain).extend(ranges);
         }
-        with_books.into_iter().for_each(|(key, bill)| self.update(data, &key, |own| own.book(bill)));
+        for (key, bill, own) in with_sales {
+            let mut sales = data.books.sales.of_payer(&key);
+            sales.add(&bill, own, &Payer::default());
+            let changes = sales.collect(None, day);
+            data.books_mut().put_sales((&key.1, &key), &sales, changes, self.now);
+        }
+        with_books.into_iter().for_each(|(key, bill)| self.book_one(data, &key, bill));
     }
 
     /// Whether [`SlotAction::Look`] has anything to do.
@@ -356,55 +397,6 @@ impl Bookkeeper<'_> {
         }
         Ok(())
     }
-
-    fn watch(&self, data: &mut SlotData, root: u32, name: &str, rule: Option<&WatchRule>) -> Result<bool, Refusal> {
-        let mut watches = data.books.watches.get(&root).map(|own| own.to_vec()).unwrap_or_default();
-        if watches.iter().find(|own| *own.name == *name).map(|own| &own.rule) == rule {
-            return Ok(false);
-        }
-        watches.retain(|own| *own.name != *name);
-        if let Some(rule) = rule {
-            let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
-            let catalogue = self.own_catalogue(data, root);
-            match rule {
-                _ if !is_word(name) => {
-                    return invalid(
-                        "the name of an alert rule must be 1 to 64 characters long and contain only letters, digits, \
-                         '-' and '_'"
-                            .into(),
-                    );
-                }
-                WatchRule::Limit { meter, .. } if catalogue.meter_by_id(meter.as_str()).is_none() => {
-                    let detail = format!(
-                        "catalogue {} has no meter '{meter}'; specify a meter from that catalogue",
-                        catalogue.name
-                    );
-                    return Err(Refusal::new(Reason::UnknownMeter, detail));
-                }
-                _ if watches.len() >= WATCHES_MAX => {
-                    let detail = format!("a customer can have at most {WATCHES_MAX} alert rules; remove a rule first");
-                    return Err(Refusal::new(Reason::LimitReached, detail));
-                }
-                _ => watches.push(Watch::new(name, rule.clone())),
-            }
-        }
-        data.books_mut().put_watches(root, watches);
-        Ok(true)
-    }
-
-    fn observe(&self, data: &mut SlotData, root: u32, name: &str, reading: &Measurement) -> bool {
-        let mut watches = data.books.watches.get(&root).map(|own| own.to_vec()).unwrap_or_default();
-        if name == NEWCOMER && !watches.iter().any(|own| *own.name == *name) {
-            watches.push(Watch::new(name, WatchRule::Newcomer));
-        }
-        let Some(watch) = watches.iter_mut().find(|own| *own.name == *name) else { return false };
-        let customer = data.roots[root].name().clone();
-        for signal in watch.observe(&customer, reading, self.now) {
-            data.books_mut().tell(self.now, Some(&customer), None, EventKind::Signal(signal));
-        }
-        data.books_mut().put_watches(root, watches);
-        true
-    }
 }
 
 /// Refuses an account that has no books and pays for nothing in that hierarchy.
@@ -468,6 +460,9 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
         self.check_owned(command.slot)?;
+        if let SlotAction::Total { listing, action } = &command.action {
+            return self.change_total(command.slot, (listing, action), generation);
+        }
         if matches!(command.action, SlotAction::RecordEntry { .. }) {
             self.slot_mut(command.slot, generation)?;
         }
@@ -534,10 +529,8 @@ impl State {
                 data.books_mut().feed.replay(*endpoint, *from);
                 true
             }
-            SlotAction::Restored { at } => {
-                let from = data.books_mut().feed.note_restore(*at, now);
-                from.map(|from| data.books_mut().tell(now, None, None, EventKind::FeedRestored { from })).is_some()
-            }
+            SlotAction::Restored { at } => data.books_mut().note_restore(*at, now),
+            SlotAction::Total { .. } => unreachable!("totals are changed above"),
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
             SlotAction::DismissUnpriced { cycle, .. } => data.set_unpriced((root, *cycle), 0, now),

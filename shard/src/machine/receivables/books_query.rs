@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::bookkeeping::{Bookkeeper, check_payer, payment_days_in};
+use super::sellers::TotalsDue;
 use crate::base::id::{AccountId, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -38,6 +39,7 @@ pub struct BooksDue {
     pub watched: Vec<WatchedSlot>,
     /// Slots with failed emails that are to be tried again.
     pub mail_retries: Vec<Slot>,
+    pub totals: TotalsDue,
 }
 
 /// A payment that is to be sent to the provider, or asked about.
@@ -74,6 +76,8 @@ pub struct BooksQuestion {
     pub busy: Vec<(Slot, u64)>,
     /// The slot with which the search begins, so that none waits behind others for ever.
     pub first: u16,
+    /// Whether the sellers' totals are wanted, and if so, whether those that were rejected are too.
+    pub totals: Option<bool>,
 }
 
 /// A payer's books with what is needed to read them.
@@ -109,7 +113,7 @@ impl State {
                 continue;
             }
             due.looks.extend(keeper.is_look_due(data).then_some(slot));
-            let is_untold = asked.restored_at.is_some_and(|at| books.feed.lacks_restore(at));
+            let is_untold = asked.restored_at.is_some_and(|at| books.lacks_restore(at));
             due.restores.extend(is_untold.then_some(slot));
 
             let recalls = books.queued(Queue::Recall, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
@@ -129,6 +133,7 @@ impl State {
                 payer.payments.iter().filter(is_due).map(errand).collect::<Vec<Errand>>()
             });
             due.errands.extend(errands.take(asked.errands - due.errands.len()));
+            asked.totals.into_iter().for_each(|with_rejected| due.totals.add(data, with_rejected));
             due.mail_retries.extend(books.failed_mail.is_due(now).then_some(slot));
 
             for (id, changed_at, room) in &mut endpoints {

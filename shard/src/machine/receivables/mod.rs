@@ -3,4 +3,6 @@
 pub(super) mod bookkeeping;
 pub mod books_query;
 pub mod open_items;
+pub mod sellers;
 mod unpriced;
+mod watches;

@@ -71,7 +71,8 @@ impl Customer {
     fn refund(&mut self, cycle: &str, amount: &str, line: Option<u32>) -> String {
         let (number, reference) = (self.store.listed(cycle)[0].0, self.issued.len().to_string() + amount);
         let (payer, amount, reason) = (account("acme"), amount.parse().unwrap(), "outage".to_owned());
-        self.store.run_for(cycle, Cause::Refund(Refund { payer, number, amount, reason, reference, line }));
+        self.store
+            .run_for(cycle, Cause::Refund(Refund { payer, number, amount, reason, reference, line, service: None }));
         self.store.restart();
         self.latest()
     }

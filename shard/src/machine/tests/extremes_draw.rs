@@ -464,6 +464,7 @@ fn cause(draw: &mut Draw) -> Cause {
             reason: draw.of(&["", "a reason", LONG]).repeat(draw.of(&[1, 5])),
             reference: draw.of(&["", "r-1", "r-2"]).to_owned(),
             line: None,
+            service: None,
         }),
     }
 }
@@ -519,6 +520,7 @@ fn billed(draw: &mut Draw, now: Timestamp) -> BilledRoot {
         root: draw.root(),
         cycle: draw.cycle(now),
         payables: bills.iter().map(|_| money(draw)).collect(),
+        sales: Vec::new(),
         bills,
         postings: (0..draw.below(3)).map(|_| posting(draw)).collect(),
         run: draw.one_in(3).then(|| draw.number()),

@@ -297,6 +297,7 @@ impl World {
             cycle,
             bills,
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings: postings(&bodies),
             run,
             archive,

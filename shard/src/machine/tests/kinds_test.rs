@@ -44,6 +44,7 @@ fn refund_of(number: u64, amount: &str, reference: &str) -> Cause {
         reason: "a broken promise".to_owned(),
         reference: reference.to_owned(),
         line: None,
+        service: None,
     })
 }
 
@@ -307,6 +308,7 @@ fn fail(store: &mut TestBillStore, name: &str, run: Option<u64>) -> Done {
         cycle: cycle(name),
         bills,
         payables: Vec::new(),
+        sales: Vec::new(),
         postings,
         run,
         archive: None,

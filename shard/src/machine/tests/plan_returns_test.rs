@@ -45,8 +45,10 @@ fn refund(store: &mut TestBillStore, amount: &str) -> Vec<Money> {
 fn refund_of(store: &mut TestBillStore, cycle: &str, amount: &str) -> Vec<Money> {
     let (amount, reason, reference) = (amount.parse().unwrap(), "outage".to_owned(), amount.to_owned());
     let number = store.listed(cycle)[0].0;
-    store
-        .run_for(cycle, Cause::Refund(Refund { payer: account("acme"), number, amount, reason, reference, line: None }))
+    store.run_for(
+        cycle,
+        Cause::Refund(Refund { payer: account("acme"), number, amount, reason, reference, line: None, service: None }),
+    )
 }
 
 /// The year ends on 1 November under these clauses, after 100.00 of usage in September. Returns September's and

@@ -37,6 +37,7 @@ fn refund(store: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
         reason: "asked for".to_owned(),
         reference: format!("r{}", bills.len()),
         line: None,
+        service: None,
     };
     store.run_for(name, Cause::Refund(asked))
 }
@@ -523,6 +524,7 @@ fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
         reason: "asked for".to_owned(),
         reference: "first".to_owned(),
         line: None,
+        service: None,
     };
     assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-92"]));
 }

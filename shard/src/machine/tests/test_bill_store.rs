@@ -119,6 +119,7 @@ impl TestBillStore {
             cycle,
             bills,
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings: postings(&bodies),
             run,
             archive,

@@ -317,6 +317,7 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
         cycle,
         bills: vec![bill],
         payables: vec![crate::base::money::Money::ONE],
+        sales: Vec::new(),
         postings: Vec::new(),
         run: None,
         archive: Some([9; 32]),

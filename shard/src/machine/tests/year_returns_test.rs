@@ -34,6 +34,7 @@ fn refund(store: &mut TestBillStore, month: &str, amount: &str) -> Vec<Money> {
         reason: "asked for".to_owned(),
         reference,
         line: None,
+        service: None,
     };
     store.run_for(month, Cause::Refund(asked))
 }

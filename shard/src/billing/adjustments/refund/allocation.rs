@@ -8,10 +8,14 @@ use super::{Balances, noted, open_balances};
 use crate::base::money::Money;
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::body::bill::{BalanceChange, BillBody, Line, Source};
+use crate::billing::invoicing::kind::Refund;
 use crate::contract::balance::BalanceKey;
 use crate::pricing::order::Stage;
 
-/// Why a line of a bill cannot be credited by itself.
+/// Services that an error names.
+const SERVICES_LISTED: usize = 20;
+
+/// Why a line or a service of a bill cannot be credited by itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LineError {
     #[error("the bill has no line {line}; its lines are numbered from 1 to {count}")]
@@ -23,6 +27,8 @@ pub enum LineError {
          tax is not known; credit an amount of the whole bill instead"
     )]
     MixedRates { line: u32, service: String },
+    #[error("the bill has no charges for service '{service:.128}'; its services are {known}")]
+    UnknownService { service: String, known: String },
 }
 
 /// Checks that a line names a charge that can be credited by itself.
@@ -33,8 +39,37 @@ pub fn check_line(bill: &BillBody, id: u32) -> Result<(), LineError> {
     chosen_charge(bill, id).map(drop)
 }
 
+/// Checks that a bill has charges of a service.
+///
+/// # Errors
+/// It has none.
+pub fn check_service(bill: &BillBody, service: &str) -> Result<(), LineError> {
+    charges_of_service(bill, service).map(drop)
+}
+
+/// The charges that a credit note is limited to, if it is limited.
+pub(super) fn chosen_charges(bill: &BillBody, asked: &Refund) -> Result<Option<BTreeSet<ChargeKey>>, LineError> {
+    match (asked.line, &asked.service) {
+        (Some(line), _) => chosen_charge(bill, line).map(|key| Some([key].into())),
+        (None, Some(service)) => charges_of_service(bill, service).map(Some),
+        (None, None) => Ok(None),
+    }
+}
+
+fn charges_of_service(bill: &BillBody, service: &str) -> Result<BTreeSet<ChargeKey>, LineError> {
+    let charges =
+        || bill.rated_lines().iter().filter(|line| line.stage != Stage::Tax).filter_map(|line| bill.item(line));
+    let keys: BTreeSet<ChargeKey> = charges().filter(|item| item.series.service == service).map(key_of).collect();
+    if keys.is_empty() {
+        let known: BTreeSet<&str> = charges().map(|item| &*item.series.service).collect();
+        let known = Vec::from_iter(known.into_iter().take(SERVICES_LISTED)).join(", ");
+        return Err(LineError::UnknownService { service: service.to_owned(), known });
+    }
+    Ok(keys)
+}
+
 /// A charge is all lines of one item: its tiers, its discounts and its credits.
-pub(super) fn chosen_charge(bill: &BillBody, id: u32) -> Result<ChargeKey, LineError> {
+fn chosen_charge(bill: &BillBody, id: u32) -> Result<ChargeKey, LineError> {
     let line = bill.line(id).ok_or(LineError::Missing { line: id, count: bill.lines.len() })?;
     let is_proration_credit = is_proration_credit(bill);
     let is_charge = |line: &Line| line.stage != Stage::Tax && !is_proration_credit(line);
@@ -93,14 +128,18 @@ impl<'a> Allocation<'a> {
         })
     }
 
-    /// The open amount of one charge with its taxes.
-    pub fn gross_of(&self, charge: &ChargeKey) -> Money {
-        Money(self.unit.round(self.open.gross_by_charge().get(charge).copied().unwrap_or_default()))
+    /// The open amount of some charges with their taxes.
+    pub fn gross_of(&self, charges: &BTreeSet<ChargeKey>) -> Money {
+        Money(self.unit.round(self.open_of(charges).values().sum()))
     }
 
-    /// Takes an amount off one charge.
-    pub fn take_from(&self, charge: &ChargeKey, amount: Money) -> Amounts {
-        self.open.part(&[(charge.clone(), amount.0)].into(), false, self.unit)
+    /// Takes an amount off some charges alike.
+    pub fn take_from(&self, charges: &BTreeSet<ChargeKey>, amount: Money) -> Amounts {
+        self.open.part(&divide(amount.0, &self.open_of(charges)), false, self.unit)
+    }
+
+    fn open_of(&self, charges: &BTreeSet<ChargeKey>) -> ByCharge {
+        self.open.gross_by_charge().into_iter().filter(|(key, _)| charges.contains(key)).collect()
     }
 
     /// Takes an amount off the claims in their order, and the rest off all charges alike. With `is_rest` it is all that
@@ -133,15 +172,15 @@ impl<'a> Allocation<'a> {
     }
 
     /// The postings of a credit note that takes these amounts. A percentage fee on a charge comes back with it, so the
-    /// claims count the whole net amount, unless it is for a `chosen` charge.
+    /// claims count the whole net amount, unless it is for `chosen` charges.
     pub fn postings(
         &self,
         taken: &Amounts,
-        chosen: Option<&ChargeKey>,
+        chosen: Option<&BTreeSet<ChargeKey>>,
         posted: &Balances,
     ) -> Option<Vec<BalanceChange>> {
         let net = priced(self.billed, taken.0.values().flat_map(|service| service.charges.values()).sum())?;
-        let claims = self.claims.iter().filter(|claim| chosen.is_none_or(|key| claim.charges.contains(key)));
+        let claims = self.claims.iter().filter(|claim| chosen.is_none_or(|own| !claim.charges.is_disjoint(own)));
         Some(noted(net, claims.map(|claim| (claim.refunded.clone(), claim.open.0)), posted))
     }
 }

@@ -213,6 +213,7 @@ impl TestNode {
         BilledRoot {
             bills: bills.collect(),
             payables: bodies.iter().map(|body| body.payable).collect(),
+            sales: Vec::new(),
             postings: postings(&bodies),
             root,
             cycle,
@@ -300,7 +301,8 @@ impl TestNode {
             self.shard.ok(recall);
         }
         let (amount, reason, reference) = (amount.parse().unwrap(), "outage".to_owned(), amount.to_owned());
-        let cause = Cause::Refund(Refund { payer: root.clone(), number, amount, reason, reference, line: None });
+        let cause =
+            Cause::Refund(Refund { payer: root.clone(), number, amount, reason, reference, line: None, service: None });
         let started = self.shard.command(Command::StartBillingRun { root, cycle, cause });
         self.settle();
         started.map(drop)

@@ -1,0 +1,72 @@
+//! Counts a seller's collected sales on its two meters: the proceeds that it earns, and the base of its commission.
+
+use super::counting::count;
+use super::record::{Record, RecordName};
+use super::target::{Catalogues, Target};
+use super::window::Window;
+use crate::base::money::{Money, SCALE};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
+use crate::base::wide::power_of_ten;
+use crate::billing::sales::{COMMISSION, ListingKey, MARKETPLACE, OFFER, PROCEEDS};
+use crate::machine::state::LiveSlot;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::document::Aggregation;
+use crate::usage::segment::Definition;
+
+/// Counts the amount on both meters or on neither. `catalogue` is the version that prices the seller's current cycle.
+pub(in crate::machine) fn count_proceeds(
+    live: &mut LiveSlot,
+    (catalogues, catalogue): (&Catalogues<'_>, &Catalogue),
+    (listing, amount): (&ListingKey, Money),
+    (now, machine): (Timestamp, u32),
+) -> Result<(), Refusal> {
+    let (proceeds, commission) = (series_of(catalogue, listing, PROCEEDS)?, series_of(catalogue, listing, COMMISSION)?);
+    let window = Window::new(now, machine);
+    live.thaw();
+    let mut add = |definition: &Definition<'_>, amount: Money| {
+        let record = Record {
+            name: RecordName::Id(&[]),
+            target: Target::of_definition(live, catalogues, definition)?,
+            definition: Some(definition),
+            quantity: amount.0 / power_of_ten(SCALE - u32::from(definition.scale)),
+            start: now,
+            cycle: window.running,
+            end: None,
+            amount: None,
+            corrected: &[],
+        };
+        count(live, &record, &window).map(drop)
+    };
+    add(&proceeds, amount)?;
+    add(&commission, amount).inspect_err(|_| add(&proceeds, -amount).expect("the counter had this value just now"))
+}
+
+/// One of the two series, if the catalogue can price it.
+fn series_of<'l>(
+    catalogue: &Catalogue,
+    listing: &'l ListingKey,
+    usage_type: &'l str,
+) -> Result<Definition<'l>, Refusal> {
+    let (operation, attributes) = (&*listing.service, vec![(OFFER, &*listing.offer)]);
+    let reject = |what: String| Refusal::new(Reason::UnknownMeter, format!("its catalogue {} {what}", catalogue.name));
+    let index = catalogue.meter_of(MARKETPLACE, usage_type, operation, "", &attributes).ok().filter(|index| {
+        let meter = catalogue.meter(*index);
+        let is_sum = meter.aggregation == Aggregation::Sum && !meter.of_amount && meter.each_record.is_none();
+        is_sum && meter.is_signed && !meter.keeps_records && meter.scale >= listing.currency.minor_unit()
+    });
+    let index = index.ok_or_else(|| {
+        reject(format!(
+            "needs the meter {{ id: {usage_type}, service: {MARKETPLACE}, usage_type: {usage_type}, signed: true, \
+             attributes: [{OFFER}] }}"
+        ))
+    })?;
+    let Some(sku) = catalogue.sku_of(index, operation, "", &attributes) else {
+        return Err(reject(format!("has no SKU for the {usage_type} of offer '{}'; add one", listing.offer)));
+    };
+    if usage_type == PROCEEDS && !catalogue.price(catalogue.sku(sku).price).pays_out {
+        return Err(reject("would charge the seller for its proceeds; set `payout: true` on their price".to_owned()));
+    }
+    let (scale, account) = (catalogue.meter(index).scale as u8, listing.seller.as_str());
+    Ok(Definition { scale, account, service: MARKETPLACE, usage_type, operation, region: "", attributes })
+}

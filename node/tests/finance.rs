@@ -1,4 +1,4 @@
-//! Runs the tests of `tests/finance` against this build: Stripe, email, bank files and the receivables reports.
+//! Runs the tests of `tests/finance` against this build: Stripe, email, bank files, receivables reports and sellers.
 
 #[path = "python/unittest.rs"]
 mod unittest;
@@ -25,4 +25,14 @@ fn bank_files_are_read_and_written_as_banks_do() {
 #[test]
 fn receivables_and_revenue_are_reported() {
     run("test_reports");
+}
+
+#[test]
+fn sellers_earn_what_buyers_pay() {
+    run("test_sellers");
+}
+
+#[test]
+fn sellers_serve_themselves() {
+    run("test_seller_access");
 }

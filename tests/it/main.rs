@@ -34,6 +34,7 @@ mod restart;
 mod reversals;
 mod rolling;
 mod scaling;
+mod sellers;
 mod simulation;
 mod subscriptions;
 mod tidy;

@@ -86,7 +86,7 @@ fn import_of(customers: impl Iterator<Item = usize>, close: &str) -> ImportReque
 }
 
 /// Sends a record until it counts.
-async fn push(client: &Client, record: &UsageRecord) -> turmoil::Result {
+pub(crate) async fn push(client: &Client, record: &UsageRecord) -> turmoil::Result {
     let request = PushRowsRequest { producer: NAME.to_owned(), epoch: None, rows: vec![row(record, 0)] };
     loop {
         let verdict = insist(async || client.push_rows(request.clone()).await).await?.verdicts.remove(0);
@@ -136,7 +136,7 @@ async fn check_bills(world: &World, client: &Client, customer: &AccountId, reque
 }
 
 /// Repeats a call until it is answered for good.
-async fn insist<T>(call: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+pub(crate) async fn insist<T>(call: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     loop {
         match call().await {
             Err(error) if error.retryable() => sleep(Duration::from_millis(100)).await,

@@ -24,6 +24,7 @@ mod invoice_numbers;
 pub mod journal;
 pub mod layouts;
 pub mod machine;
+pub mod marketplace;
 pub mod members;
 pub mod mix;
 pub mod model;

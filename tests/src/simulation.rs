@@ -30,6 +30,7 @@ use crate::final_checks::verify;
 use crate::imported_customers;
 use crate::invoice_numbers;
 use crate::layouts;
+use crate::marketplace;
 use crate::members::{self, Operator};
 use crate::mix::{InjectedFaults, Mix};
 use crate::oracle::Oracle;
@@ -330,6 +331,10 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     if bug.is_none() {
         bystanders.push(imported_customers::NAME.to_owned());
         sim.client(imported_customers::NAME, imported_customers::work(world.clone()));
+    }
+    if bug.is_none() && !plan.quiet {
+        bystanders.push(marketplace::NAME.to_owned());
+        sim.client(marketplace::NAME, marketplace::work(world.clone()));
     }
     bystanders.push(outside_caller::NAME.to_owned());
     sim.client(outside_caller::NAME, outside_caller::work(world.clone()));

@@ -8,7 +8,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
     bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, receivables,
-    rejoin, reshard, roofline, rows,
+    rejoin, reshard, roofline, rows, sellers,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -173,6 +173,8 @@ enum Scenario {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(200..))]
         payers: u32,
     },
+    /// What marketplace sellers add to the CPU time of a bill run, and of payments
+    Sellers(sellers::Options),
     /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
     Family {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..4_000_000))]
@@ -297,6 +299,7 @@ async fn start() -> Result<()> {
             Ok(())
         }
         Scenario::Months(options) => population_months::run(&options).await,
+        Scenario::Sellers(options) => sellers::run(options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Receivables { payers } => receivables::run(payers).await,
         Scenario::Years { customers, months, output } => {

@@ -18,5 +18,6 @@ pub mod rejoin;
 pub mod reshard;
 pub mod roofline;
 pub mod rows;
+pub mod sellers;
 pub mod steady;
 mod subscribers;

@@ -9,6 +9,7 @@ import { monthAfter, thisMonth } from "./numbers";
 import { BillList, SoFar, Terms } from "./pages/account";
 import { Estimate, IssuedBill } from "./pages/bill";
 import { hasBooks, OwnBooks, Statement, usePayers } from "./pages/books";
+import { Sales } from "./pages/sales";
 import { Usage } from "./pages/usage";
 import { Loaded, Notice, Page } from "./ui";
 
@@ -57,15 +58,20 @@ function OwnPage() {
       </main>
     );
   }
-  const { customer = "", issuer, name = "" } = state.value ?? {};
+  const { customer = "", issuer, name = "", is_seller } = state.value ?? {};
   const [section, , second] = path;
   const bar = (
     <>
       <span class="brand">{issuer}</span>
       <nav aria-label="Sections">
-        <a href="#/" aria-current={section !== "usage" ? "page" : undefined}>
-          Bills
+        <a href="#/" aria-current={section !== "usage" && section !== "sales" ? "page" : undefined}>
+          {is_seller ? "Statements" : "Bills"}
         </a>
+        {is_seller && (
+          <a href="#/sales" aria-current={section === "sales" ? "page" : undefined}>
+            Sales
+          </a>
+        )}
         <a href="#/usage" aria-current={section === "usage" ? "page" : undefined}>
           Usage
         </a>
@@ -75,6 +81,10 @@ function OwnPage() {
   const page = () =>
     section === "usage" ? (
       <Usage customer={customer} query={query} />
+    ) : section === "sales" ? (
+      <Page title={name}>
+        <Sales customer={customer} query={query} />
+      </Page>
     ) : section === "bills" && second ? (
       <IssuedBill customer={customer} number={second} query={query} />
     ) : section === "estimates" ? (

@@ -25,6 +25,7 @@ const PAGES = {
   customers: ["customers?q=a", /acme/],
   customer: ["customers/acme", /acme-0003/],
   contract: ["customers/acme?tab=contract", /partner programme/],
+  sales: [`customers/dbco?tab=sales&month=${monthsAgo(2)}`, /before commission/],
   usage: [`usage?customer=acme&meter=requests&from=${monthsAgo(1)}-01`, /acme-web/],
   events: ["events", /UNKNOWN_METER/],
   api: ["api?call=Bills.Estimate", /Send request/],
@@ -269,7 +270,7 @@ describe("the console", { skip }, () => {
     await page.getByRole("button", { name: /^Close / }).click();
     assert.deepEqual(await violations(page), []);
     await button(page, "Issue bills").click();
-    await page.getByText(`Closed ${CUSTOMERS} of ${CUSTOMERS} customers`).waitFor();
+    await page.getByText(`Closed ${CUSTOMERS + 1} of ${CUSTOMERS + 1} customers`).waitFor();
     await page.keyboard.press("Escape");
     await page.getByText("Billed", { exact: true }).waitFor();
     assert.equal(digits(await page.locator(".value").first().innerText()), estimated);
@@ -284,6 +285,22 @@ describe("the console", { skip }, () => {
       .map((own) => own.split(","));
     const cents = rows.reduce((sum, row) => sum + Math.round(100 * row[header.indexOf("payable")]), 0);
     assert.equal((cents / 100).toFixed(2), estimated);
+  });
+
+  visit("a seller's link shows its statements, its payouts and the sales behind them", async (page) => {
+    await page.goto(town.url + (await town.call("/v1/customers/dbco/links", { body: {} })).path);
+    await page
+      .getByRole("row", { name: /Payout .*paid/ })
+      .first()
+      .waitFor();
+    const { bills } = await town.call(`/v1/customers/dbco/bills?cycle=${monthsAgo(2)}`);
+    await page.getByRole("link", { name: "Sales", exact: true }).click();
+    await page.getByLabel("Month").selectOption(monthsAgo(2));
+    const collected = digits(await page.locator(".figures .value").innerText());
+    // The commission is 20%, and its tax 23%.
+    assert.ok(collected > 0 && Math.abs(collected * (1 - 0.2 * 1.23) + Number(bills[0].payable)) < 0.011, collected);
+    assert.equal(await page.getByRole("group", { name: "Sales" }).getByRole("link").count(), 0);
+    assert.deepEqual(await look(page, "seller"), []);
   });
 
   visit("a customer's link opens its own page and no other, until it is revoked", async (page, go) => {

@@ -5,24 +5,26 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ListPayersRequest, PutInstrumentRequest, ReceiveRequest, UpdateProfileRequest};
 
-use super::town::{Customer, PaymentHabit};
+use super::town::{Customer, PaymentHabit, SELLER};
 
 const CALLS_AT_ONCE: usize = 32;
 
 /// Idempotent, like every step of the demo.
 pub async fn add_profiles_and_cards(client: &Client, town: &[Customer]) -> Result<Option<()>> {
-    let add = async |own: &Customer| -> Result<()> {
-        let (customer, email) = (own.id().to_owned(), Some(format!("billing@{}.example", own.id())));
+    let add = async |(customer, name, habit): (&str, String, PaymentHabit)| -> Result<()> {
+        let (customer, email) = (customer.to_owned(), Some(format!("billing@{customer}.example")));
         let profile =
-            UpdateProfileRequest { customer: customer.clone(), name: Some(own.name()), email, ..Default::default() };
+            UpdateProfileRequest { customer: customer.clone(), name: Some(name), email, ..Default::default() };
         client.update_profile(profile).await?;
-        if let PaymentHabit::Card(token) = own.payment_habit() {
+        if let PaymentHabit::Card(token) = habit {
             let [name, kind, token] = ["visa", "card", token].map(str::to_owned);
             client.put_instrument(PutInstrumentRequest { customer, name, kind, token, ..Default::default() }).await?;
         }
         Ok(())
     };
-    stream::iter(town).map(add).buffer_unordered(CALLS_AT_ONCE).try_collect().await.map(Some)
+    let seller = (SELLER, "Fast Database Ltd".to_owned(), PaymentHabit::Card("tok_visa"));
+    let all = town.iter().map(|own| (own.id(), own.name(), own.payment_habit())).chain([seller]);
+    stream::iter(all).map(add).buffer_unordered(CALLS_AT_ONCE).try_collect().await.map(Some)
 }
 
 /// Records the cheques for the bills so far. `None` while a good card has not been charged for a bill that is due.

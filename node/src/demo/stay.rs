@@ -98,7 +98,7 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
 
     let address = cluster.endpoints().remove(0);
     let life = async {
-        screen.step(&format!("Sign up {customers} sample customers"));
+        screen.step(&format!("Sign up {customers} sample customers and a marketplace seller"));
         sign_up(&client, &town, first).await?;
         repeat(|| payments::add_profiles_and_cards(&client, &town)).await?;
         history(&screen, &client, &clock, &town, (first, today)).await?;

@@ -21,15 +21,19 @@ const COUNTRIES: [(&str, &str, &str, &str); 4] = [
     ("NL", "BV", "3011 Rotterdam", "21"),
 ];
 
-/// Service, usage type, and what a customer of size one uses a day. The last has no price.
-const METERS: [(&str, &str, u64); 6] = [
+/// Service, usage type, and what a customer of size one uses a day. `gpu-hours` has no price.
+const METERS: [(&str, &str, u64); 7] = [
     ("compute", "cpu-hours", 30),
     ("storage", "gb-days", 400),
     ("gateway", "requests", 600_000),
     ("gateway", "gb-out", 9),
     ("models", "tokens", 250_000),
     ("compute", "gpu-hours", 1),
+    ("db", "db-hours", 6),
 ];
+/// The customer that sells the service `db`.
+pub const SELLER: &str = "dbco";
+
 const REGIONS: [&str; 3] = ["eu-central", "eu-west", "us-east"];
 
 /// How a customer pays its bills.
@@ -91,6 +95,10 @@ impl Customer {
         }
     }
 
+    fn is_buyer(&self) -> bool {
+        self.number % 3 == 1
+    }
+
     /// Its hierarchy and its contract.
     pub fn documents(&self) -> [Value; 2] {
         let (country, _, town, tax) = COUNTRIES[self.number as usize % COUNTRIES.len()];
@@ -125,6 +133,7 @@ impl Customer {
             json!({ "id": "main", "plan": plan, "seats": seats.to_string(), "from": self.first.start() });
         let accounts: Vec<Value> =
             self.accounts.iter().filter(|own| **own != self.id).map(|own| json!({ "id": own })).collect();
+        let agreements = Vec::from_iter(self.is_buyer().then(|| json!({ "service": "db" })));
         let cycles = json!({ "first": self.first, "close": "manual" });
         [
             json!({
@@ -132,7 +141,7 @@ impl Customer {
             }),
             json!({
                 "kind": "Contract", "customer": self.id, "effective": self.first,
-                "clauses": clauses, "subscriptions": [subscription], "bill_to": [bill_to],
+                "clauses": clauses, "subscriptions": [subscription], "bill_to": [bill_to], "agreements": agreements,
             }),
         ]
     }
@@ -150,6 +159,7 @@ impl Customer {
         let mut rows = Vec::new();
         for (meter, (service, usage_type, daily)) in (0..).zip(METERS) {
             let is_used = match usage_type {
+                "db-hours" => self.is_buyer(),
                 "gpu-hours" => self.number % 100 == 7 && at.cycle() == today.cycle(),
                 _ => self.number == 0 || meter < 2 || !draw(&[number, meter]).is_multiple_of(3),
             };
@@ -172,9 +182,9 @@ impl Customer {
     }
 }
 
-/// The town's catalogue and plans as YAML.
+/// The town's catalogues, plans and seller as YAML.
 pub fn prices(first: CycleId) -> String {
-    include_str!("town.yaml").replace("FIRST_MONTH", &first.to_string())
+    concat!(include_str!("town.yaml"), "---\n", include_str!("seller.yaml")).replace("FIRST_MONTH", &first.to_string())
 }
 
 /// A number that looks drawn, and is the same for the same keys.

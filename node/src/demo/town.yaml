@@ -17,12 +17,14 @@ services:
   - { id: gateway, name: Gateway, category: Networking }
   - { id: models, name: Language models, category: AI and Machine Learning }
   - { id: platform, name: Platform, category: Business Applications }
+  - { id: db, name: Fast Database, category: Databases, seller: dbco }
 meters:
   - { id: compute, service: compute, usage_type: cpu-hours, scale: 0, bucket: day }
   - { id: storage, service: storage, usage_type: gb-days, scale: 0, bucket: day }
   - { id: requests, service: gateway, usage_type: requests, scale: 0, bucket: day }
   - { id: transfer, service: gateway, usage_type: gb-out, scale: 0, bucket: day }
   - { id: tokens, service: models, usage_type: tokens, scale: 0, bucket: day }
+  - { id: db, service: db, usage_type: db-hours, scale: 0, bucket: day }
   # Counted already, and without a price so far.
   - { id: gpu, service: compute, usage_type: gpu-hours, scale: 0, bucket: day }
 skus:
@@ -41,6 +43,7 @@ skus:
     unit: 1000000 Tokens
     convert: { divide: "1000000" }
     rate: "2.50"
+  - { id: db, name: Database hours, match: { service: db }, unit: Hours, rate: "0.25" }
 prices:
   - id: transfer
     model: graduated

@@ -40,8 +40,13 @@ function Tokens() {
   const { roles, ...limits } = session.me!.token!.grant!;
 
   // A new token inherits the limits of its maker, who cannot give more.
-  const create = async ({ name, lifetime, customers, ...ticked }: Record<string, string>) => {
-    const grant = { ...limits, roles: Object.keys(ticked), ...(customers && { customers: list(customers) }) };
+  const create = async ({ name, lifetime, customers, services, ...ticked }: Record<string, string>) => {
+    const grant = {
+      ...limits,
+      roles: Object.keys(ticked),
+      ...(customers && { customers: list(customers) }),
+      ...(services && { services: list(services) }),
+    };
     return secret(await call("Access.CreateToken", { name, lifetime, grant }));
   };
   const actions = (
@@ -61,6 +66,9 @@ function Tokens() {
         <Field label="Restrict to customers (optional, comma-separated, such as acme-*)">
           <input name="customers" />
         </Field>
+        <Field label="Restrict a seller's producer token to services (optional, comma-separated)">
+          <input name="services" />
+        </Field>
         <Field label="Lifetime (such as 30d, 12h or never)">
           <input name="lifetime" placeholder="90d, or never for a producer" />
         </Field>
@@ -68,7 +76,7 @@ function Tokens() {
     </Opener>
   );
   const only = (grant: Schemas["Grant"]) =>
-    [grant.customers, grant.producers, grant.documents, grant.networks].flat().join(", ");
+    [grant.customers, grant.producers, grant.services, grant.documents, grant.networks].flat().join(", ");
   return (
     <Card title="Tokens" actions={actions}>
       <Loaded state={state}>

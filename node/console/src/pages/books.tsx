@@ -27,6 +27,8 @@ export const usePayers = (customer: string, revision?: number) =>
 
 export const hasBooks = (payer: Payer) => !!payer.terms || payer.items.length > 0;
 export const isOpen = (item: Item) => exact(item.open) > 0n;
+/** A payout has a payment method, but no payment that it refunds. */
+export const outgoingKind = (own: Payment) => (!own.of && own.instrument ? "Payout" : "Cash refund");
 export const isOwed = (item: Item) => !!item.due;
 
 /** The fields that name a payer in a call. */
@@ -199,7 +201,9 @@ export function Statement({ payer }: { payer: Payer }) {
       ...own,
       state: own.state,
       what:
-        own.direction === "out" ? "Cash refund" : `Payment${own.covers.length ? ` for ${own.covers.join(", ")}` : ""}`,
+        own.direction === "out"
+          ? outgoingKind(own)
+          : `Payment${own.covers.length ? ` for ${own.covers.join(", ")}` : ""}`,
       raises: own.direction === "out",
     }));
   const rows = [...items, ...payments].sort((one, other) => one.day.localeCompare(other.day));

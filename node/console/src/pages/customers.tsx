@@ -27,6 +27,7 @@ import { BillList, SoFar, Terms } from "./account";
 import { Feed, Watches } from "./feed";
 import { Payments } from "./payments";
 import { Profile, SignUp } from "./profile";
+import { Sales } from "./sales";
 
 const PAGE = 50;
 const TABS = [
@@ -35,6 +36,7 @@ const TABS = [
   ["payments", "Payments"],
   ["accounts", "Accounts"],
   ["contract", "Contract"],
+  ["sales", "Sales"],
 ];
 
 /** A search reads every customer, so it waits for a pause in typing. */
@@ -137,6 +139,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
   // The overview is read again after each form, so that it shows the form's effect at once.
   const [revision, setRevision] = useState(0);
   const refresh = () => setRevision(revision + 1);
+  const isSeller = useLoad(() => call("Bills.Parties", { customer }), [customer]).value?.is_seller;
   const [own, tab] = [state.value?.customers[0], query.tab ?? ""];
   const lead =
     own &&
@@ -166,7 +169,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
         {({ accounts, next_page_token }) => (
           <>
             <nav class="tabs" aria-label="Customer sections">
-              {TABS.map(([name, text]) => (
+              {TABS.filter(([name]) => name !== "sales" || isSeller).map(([name, text]) => (
                 <a href={link(["customers", customer], { tab: name })} aria-current={name === tab ? "page" : undefined}>
                   {text}
                 </a>
@@ -174,6 +177,8 @@ export function Customer({ customer, query }: { customer: string; query: Query }
             </nav>
             {tab === "contract" ? (
               <Contract customer={customer} version={Number(query.version)} />
+            ) : tab === "sales" ? (
+              <Sales customer={customer} query={query} hasLinks />
             ) : tab === "profile" ? (
               <Profile customer={customer} onChange={state.reload} />
             ) : tab === "payments" ? (

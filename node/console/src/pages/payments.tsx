@@ -14,6 +14,7 @@ import {
   type Item,
   ItemName,
   keyOf,
+  outgoingKind,
   type Payer,
   type Payment,
   PayNow,
@@ -236,7 +237,7 @@ function OpenItems({ payer }: { payer: Payer }) {
 function PaymentList({ payer }: { payer: Payer }) {
   const what = (own: Payment) =>
     [
-      `${own.direction === "out" ? "cash refund " : ""}via ${own.instrument || (own.route === "hand" ? "manual entry" : own.route)}`,
+      `${own.direction === "out" ? `${outgoingKind(own).toLowerCase()} ` : ""}via ${own.instrument || (own.route === "hand" ? "manual entry" : own.route)}`,
       own.covers.length > 0 && `for ${own.covers.join(", ")}`,
       own.file && `in file ${own.file}`,
       own.class && `${labelOf(own.class)} ${own.code}`,
@@ -331,7 +332,7 @@ function Report({ payer, payment }: { payer: Payer; payment: Payment }) {
 function Instruments({ payer }: { payer: Payer }) {
   const review = (values: Values) => {
     const [{ kind, name, iban }, address] = [values, addressOf(values)];
-    if (kind === "transfer") return `Cash refunds to ${payer.payer} can be sent to ${iban}.`;
+    if (kind === "transfer") return `Cash refunds and payouts to ${payer.payer} can be sent to ${iban}.`;
     const source = iban ?? `the card “${name}”`;
     return `Bills for ${payer.payer} can be collected from ${source}, including bills that are already due.${address && ` The account holder's address is ${address}.`}`;
   };

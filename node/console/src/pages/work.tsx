@@ -231,7 +231,7 @@ function Replay({ task }: { task: Task }) {
 
 function BankFile({ kind }: { kind: string }) {
   const review = ({ name, kind }: Values) =>
-    `All planned ${kind === "debits" ? "direct debits" : "cash refunds"} will be written to the file ${name}. ` +
+    `All planned ${kind === "debits" ? "direct debits" : "cash refunds and payouts"} will be written to the file ${name}. ` +
     "They will not appear in any other file, so you must submit this file to your bank.";
   const make = async (fields: Values) => {
     const file = await call("Payments.PutBankFile", fields);
@@ -263,7 +263,7 @@ function BankFile({ kind }: { kind: string }) {
             <Options
               of={[
                 ["debits", "direct debits"],
-                ["paybacks", "cash refunds"],
+                ["paybacks", "cash refunds and payouts"],
               ]}
               chosen={kind}
             />

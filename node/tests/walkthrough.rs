@@ -123,6 +123,11 @@ fn customers_migrate_from_an_old_bill_to_the_last_wave() {
 }
 
 #[test]
+fn a_seller_is_listed_and_paid() {
+    check_page("docs/guides/marketplace.md", Comparison::Lines);
+}
+
+#[test]
 fn a_partition_is_built_checked_and_takes_a_customer() {
     check_page("docs/migration/partitions.md", Comparison::Lines);
 }

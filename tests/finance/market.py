@@ -70,11 +70,12 @@ class Market(Shop):
         return self.add(customer, "shop", *clauses, agreements=agreements, **contract)
 
     def use(self, customer: str, cycle: str = "2026-09", **quantities: object) -> None:
-        rows = "".join(
-            f"{customer}-{cycle}-{service}-{quantity},{customer},{service},{USAGE_TYPES[service]},{quantity},{cycle}-05\n"
-            for service, quantity in quantities.items()
-        )
-        table = self.write("usage.csv", "id,account,service,usage_type,quantity,start\n" + rows)
+        def row(service: str, quantity: object) -> str:
+            name, corrected = f"{customer}-{cycle}-{service}-{quantity}", "earlier" if "-" in str(quantity) else ""
+            return f"{name},{customer},{service},{USAGE_TYPES[service]},{quantity},{cycle}-05,{corrected}\n"
+
+        rows = "".join(row(*own) for own in quantities.items())
+        table = self.write("usage.csv", "id,account,service,usage_type,quantity,start,corrects\n" + rows)
         self.run(f"usage push -f {table}", (0, 2))
 
     def close(self, customer: str, cycle: str = "2026-09") -> str:

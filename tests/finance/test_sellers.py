@@ -27,6 +27,17 @@ effective: 2026-01-01
 fees: [{ id: base, amount: "40", period: month, in: advance }]
 discounts: [{ id: half, percent: "50" }]
 """
+YEARLY = "---".join(
+    f"""
+kind: Plan
+name: {name}
+catalogue: shop
+effective: 2026-01-01
+anchor: start
+fees: [{{ id: base, service: db, amount: "{amount}", period: year, in: advance }}]
+"""
+    for name, amount in [("small", 3650), ("large", 7300)]
+)
 
 
 class SalesTest(MarketTest):
@@ -69,6 +80,7 @@ class SalesTest(MarketTest):
         self.assertEqual(shop.close("dbco", "2026-10"), "-685.80")
         payout = shop.await_payment("dbco", direction="out", amount="685.80")
         self.assertEqual((self.payouts("first"), self.payouts("second")), ([("685.80", IBAN)], []))
+        self.assertIn("<Ustrd>payout dbco-0001<", (shop.folder / "first.xml").read_text())
         shop.run(f"payments report {payout['id']} --customer dbco --outcome received")
         self.assertEqual((shop.balance("dbco"), shop.accounts().get(LIABILITY)), (0, None))
 
@@ -238,6 +250,128 @@ class SalesTest(MarketTest):
         self.assertEqual(shop.sales(), [*expected, ("birch-0002", "30.00", "30.00")])
         self.assertEqual(shop.tasks(), [("payout", "dbco"), ("unpriced", "cedar")])
         shop.await_proceeds("130", cycle="2026-11")
+
+
+class CreditsTest(MarketTest):
+    """A credit is no payment, and it is borne by the owner of the charge."""
+
+    def setUp(self):
+        super().setUp()
+        self.shop.open(f"{BUYERS}---{YEARLY}---\n{SELLERS}")
+        self.shop.add("dbco", "sellers")
+
+    def correct(self, customer, **quantities):
+        self.shop.use(customer, **quantities)
+        self.shop.run(f"bills issue --customer {customer} --cycle 2026-09")
+
+    def collected(self):
+        return sum(Decimal(collected) for *_, collected in self.shop.sales())
+
+    def test_a_sale_that_is_set_off_waits_for_the_credited_bill(self):
+        shop = self.shop
+        for name, sale in [("more", 1001), ("less", 400)]:
+            shop.add_buyer(name, VAT)
+            shop.use(name, api=1000)
+            shop.close(name)
+            self.correct(name, api=-1000, db=sale)
+        self.assertEqual(self.collected(), 0)
+        shop.run("payments receive more-0002 --customer more --amount 1.19 --reference small")
+        shop.receive("less", "119")
+        self.assertEqual(shop.sales(), [("less-0002", "400.00", "100.00"), ("more-0002", "1001.00", "1.00")])
+        payment = shop.receive("more", "1190")
+        self.assertEqual(self.collected(), 1101)
+        shop.run(f"payments report {payment['id']} --customer more --outcome returned")
+        self.assertEqual(self.collected(), 101)
+
+        # The bills of later cycles do not matter.
+        shop.receive("more", "1190")
+        shop.set_clock("2026-11-06T09:00:00")
+        shop.use("more", "2026-10", api=500)
+        self.assertEqual((shop.close("more", "2026-10"), self.collected()), ("595.00", 1101))
+
+    def test_a_credit_for_our_charges_does_not_pay_an_older_sale(self):
+        self.shop.add_buyer("acme")
+        self.shop.use("acme", db=100)
+        self.shop.close("acme")
+        self.correct("acme", api=150)
+        self.correct("acme", api=-100)
+        self.assertEqual((self.shop.balance("acme"), self.collected()), (150, 0))
+        self.shop.receive("acme", "150")
+        self.assertEqual(self.collected(), 100)
+
+    def test_an_upgrade_and_an_early_end_collect_nothing(self):
+        shop = self.shop
+        shop.add_buyer("acme", VAT)
+        shop.run("cycles close --customer acme --cycle 2026-09")
+        # The year's 4,343.50, then 355 days at 10 more, and in the end ten days at 10 and ten at 20.
+        steps = [("06", "start small --at-once", "4343.50"), ("16", "change large", "8568"), ("26", "end", "357")]
+        for day, change, balance in steps:
+            shop.set_clock(f"2026-10-{day}T10:00:00")
+            shop.run(f"subscriptions {change} --customer acme")
+            shop.await_balance("acme", balance)
+        self.assertEqual(self.collected(), 0)
+        shop.receive("acme", "119")
+        self.assertEqual(self.collected(), 100)
+
+    def test_a_correction_moves_no_credit_note_to_another_owner(self):
+        shop = self.shop
+        for name, service in [("ours", "api"), ("theirs", "cdn")]:
+            shop.add_buyer(name, VAT)
+            shop.use(name, db=1000, **{service: 500})
+            shop.receive(name, shop.close(name))
+            shop.run(
+                f"bills refund --customer {name} --bill {name}-0001 --service {service} --amount 357 --reason outage"
+            )
+            # Of the 400 that are taken back, 200 are credited already. The next 300 use that credit again.
+            self.correct(name, **{service: -400})
+            self.assertEqual(shop.balance(name), -595)
+            self.correct(name, **{service: 300})
+            self.assertEqual(shop.balance(name), -476)
+        self.assertEqual(shop.sales(), [(f"{name}-0001", "1000.00", "1000.00") for name in ("ours", "theirs")])
+        self.assertEqual(sum(Decimal(own[2]) for own in shop.sales("cdnco")), 100)
+        accounts = shop.accounts()
+        income = sum(total for name, total in accounts.items() if name.startswith("Income"))
+        self.assertEqual((accounts[LIABILITY], income), (-2100, -100))
+        shop.check_journal()
+
+    def test_a_seller_that_has_ended_is_still_paid(self):
+        shop = self.shop
+        shop.add_buyer("acme")
+        shop.use("acme", db=1000)
+        shop.close("acme")
+        shop.run("customers end dbco")
+        shop.set_clock("2026-11-20T09:00:00")
+        shop.receive("acme", "1000")
+        shop.await_balance("dbco", "-800")
+
+    def test_a_minimum_is_the_sellers_if_it_is_charged_under_its_service(self):
+        minimum = {"id": "floor", "mechanism": "minimum", "amount": "1500", "scope": {"service": "db"}}
+        self.assertIn("is your income", self.shop.add_buyer("ours", minimum))
+        self.shop.add_buyer("theirs", minimum | {"service": "db"})
+        self.shop.add_buyer("capped", minimum | {"mechanism": "maximum", "amount": "700"})
+        for name, payable in [("ours", "1500.00"), ("theirs", "1500.00"), ("capped", "700.00")]:
+            self.shop.use(name, db=1000)
+            self.assertEqual(self.shop.close(name), payable)
+        self.assertEqual([sale for _, sale, _ in self.shop.sales()], ["700.00", "1000.00", "1500.00"])
+
+    def test_a_commitment_is_the_sellers_under_its_services_name(self):
+        self.shop.add_buyer(
+            "acme", {"id": "db", "mechanism": "commitment", "years": ["5000"], "scope": {"service": "db"}}
+        )
+        self.shop.use("acme", db=1000)
+        self.shop.set_clock("2027-09-06T09:00:00")
+        self.shop.run("customers end acme --on 2027-09-01")
+        self.assertEqual([sale for _, sale, _ in self.shop.sales()], ["1000.00", "4000.00"])
+
+    def test_a_fixed_discount_returns_commission(self):
+        discount = {"id": "back", "mechanism": "fixed_discount", "amount": "50", "scope": {"usage_type": "commission"}}
+        self.shop.add("cdnco", "sellers", discount)
+        self.shop.add_buyer("acme")
+        self.shop.use("acme", cdn=1000)
+        self.shop.receive("acme", self.shop.close("acme"))
+        self.shop.await_proceeds("1000", "cdnco")
+        self.shop.pay_early("cdnco")
+        self.assertEqual(self.shop.balance("cdnco"), -850)
 
 
 class ProviderTest(MarketTest):

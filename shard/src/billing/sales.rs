@@ -31,6 +31,8 @@ pub struct ListingKey {
 pub struct Sale {
     pub listing: ListingKey,
     pub amount: Money,
+    /// With its tax, in the currency of the payable.
+    pub gross: Money,
 }
 
 /// The sales of a document, by service. `credited` is the exchange rate of the bill that a credit note refunds.
@@ -50,8 +52,13 @@ pub fn sales_of<A: Borrow<Agreements>>(
     let agreements = agreements();
     let sale = |(service, amount): (&str, Money)| {
         let offer = agreements.borrow().offer(service).cloned().unwrap_or_else(|| PUBLIC_OFFER.into());
-        let (seller, service, currency) = (catalogue.seller_of(service)?.clone(), service.into(), catalogue.currency);
-        Some(Sale { listing: ListingKey { seller, service, offer, currency }, amount })
+        let (seller, service, currency) =
+            (catalogue.seller_of(service)?.clone(), Arc::<str>::from(service), catalogue.currency);
+        let lines =
+            body.lines.iter().filter(|line| body.item(line).is_some_and(|item| *item.series.service == *service));
+        let gross = Money(lines.fold(0, |sum: i128, line| sum.saturating_add(line.amount.0)));
+        let gross = body.exchange.as_ref().and_then(|own| own.converted(gross)).unwrap_or(gross);
+        Some(Sale { listing: ListingKey { seller, service, offer, currency }, amount, gross })
     };
     amounts.into_iter().filter_map(sale).collect()
 }

@@ -43,6 +43,7 @@ impl Compiler<'_> {
         }
         for (index, clause) in clauses.iter().enumerate().filter(|_| !self.work.trusts()) {
             self.warn_of_sellers(clause, catalogue, &top.key("clauses").index(index));
+            self.warn_of_top_up(clause, catalogue, &top.key("clauses").index(index));
         }
         agreements
     }
@@ -91,6 +92,24 @@ impl Compiler<'_> {
             let help = "to tax only the commission, add `scope: { usage_type: commission }` to the rate; to keep the tax, \
                         name both usage types there";
             self.problems.warning(path, message, help);
+        }
+    }
+
+    /// Warns of a minimum or a commitment for one seller's service whose charge is not that seller's.
+    fn warn_of_top_up(&mut self, clause: &Clause, catalogue: &Catalogue, path: &DocumentPath) {
+        let (charged, field) = match &clause.mechanism {
+            Mechanism::Minimum(own) => (&*own.service, "service"),
+            Mechanism::Commitment(_) => (clause.id.as_str(), "id"),
+            _ => return,
+        };
+        let named = catalogue.sellers_services().find(|own| clause.scope.names_exactly(own));
+        if let Some(service) = named.filter(|own| clause.scope.services() == Some(1) && *own != charged) {
+            let message = format!("a shortfall under clause {} is your income, not a sale of '{service}'", clause.id);
+            self.problems.warning(
+                path,
+                message,
+                format!("to pass it on to the seller, set the clause's `{field}` to {service}"),
+            );
         }
     }
 

@@ -237,7 +237,7 @@ fn order_of(payment: &proto::Payment, amendment: MandateAmendment) -> Option<Ban
         mandate: mandate.filter(|_| payment.direction == "in"),
         text: match (payment.direction.as_str(), payment.of.as_str()) {
             ("in", _) => cited.join(" "),
-            (_, "") => "seller payout".to_owned(),
+            (_, "") => format!("payout {}", cited.join(" ")),
             (_, of) => format!("refund of {of}"),
         },
         address: payment.debit.clone().filter(|own| !own.town.is_empty()).map(|own| PostalAddress {

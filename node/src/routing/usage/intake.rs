@@ -277,7 +277,14 @@ impl<'a> Intake<'a> {
         })?;
 
         let producer = producer.clone();
-        let RecordBody { mut record, meter: named, is_partial } = self.records.body(at as usize, catalogue, buffer)?;
+        let RecordBody { mut record, meter: named, is_partial } =
+            self.records.body(at as usize, catalogue, buffer).map_err(|refusal| match refusal.reason {
+                // The usual text lists the meters of other sellers.
+                Reason::UnknownMeter if self.access.services.is_some() => {
+                    Refusal::new(Reason::UnknownMeter, "unknown meter; set the event's `type` to a meter's id")
+                }
+                _ => refusal,
+            })?;
         if let (Some(may_see), Some(until)) = (self.access.customers, record.values.end) {
             let time = Period { from: start, until };
             if all().any(|own| own.period.overlaps(&time) && !may_see(own.customer.as_str())) {

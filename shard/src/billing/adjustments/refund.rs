@@ -16,7 +16,7 @@ use self::allocation::{Allocation, chosen_charges};
 pub use self::allocation::{LineError, check_line, check_service};
 use self::amounts::append_unallocated;
 use self::charges::{can_return, reversed_charges, reversed_gross};
-pub(in crate::billing) use self::moves::add_moves;
+pub(in crate::billing) use self::moves::{add_moves, add_moves_by_seller};
 use self::open_amounts::{is_proration_credit, transferred_credits};
 use super::liability::post_liabilities;
 use crate::base::money::{Money, checked_sum};

@@ -12,7 +12,7 @@ use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
 use crate::billing::adjustments::liability::with_liabilities;
-use crate::billing::adjustments::refund::{add_moves, set_off};
+use crate::billing::adjustments::refund::{add_moves, add_moves_by_seller, set_off};
 use crate::billing::body::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
     Source, Tier, UnpricedReason, UnpricedUsage, drawn,
@@ -231,7 +231,13 @@ pub(crate) fn further_with_hashes(
             further.already_refunded = payable.checked_sub(further.payable).ok_or_else(overflow)?;
             further.payable = payable;
             if further.machine > FIRST_MACHINE {
-                add_moves(&mut further, &[&billed[..], refunds].concat());
+                let (earlier, catalogue) = ([&billed[..], refunds].concat(), input.catalogue);
+                let items = || earlier.iter().copied().chain([&further]).flat_map(|own| &own.items);
+                if catalogue.has_sellers() && items().any(|item| catalogue.seller_of(&item.series.service).is_some()) {
+                    add_moves_by_seller(&mut further, &earlier, catalogue);
+                } else {
+                    add_moves(&mut further, &earlier);
+                }
             }
         }
         Ok(further)

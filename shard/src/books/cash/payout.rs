@@ -11,6 +11,9 @@ use crate::books::ledger::{Item, ItemKey, total};
 use crate::books::payer::Payer;
 use crate::books::session::Session;
 
+/// The statements that the text of a transfer has room for.
+const STATEMENTS_NAMED: usize = 3;
+
 impl Payment {
     pub fn is_payout(&self) -> bool {
         self.direction == Direction::Out && self.of.is_none() && self.instrument.is_some()
@@ -64,10 +67,15 @@ impl Session<'_> {
     pub(super) fn plan_payout(&mut self, (most, currency): (Money, Currency), by: Option<&Reference>) -> Money {
         let amount = self.payer.may_pay_out(self.terms(), currency).min(most);
         let Some(instrument) = self.payer.payout_method(currency).filter(|_| !amount.is_zero()) else { return most };
+        let credits =
+            self.payer.sources(currency).map(|item| &item.key).filter(|key| matches!(key, ItemKey::Credit(_)));
+        let mut covers: Vec<ItemKey> = credits.take(STATEMENTS_NAMED).cloned().collect();
+        covers.sort();
         let at = self.add_payment(Direction::Out, (amount, currency), self.today);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.instrument, payment.reference) =
             (Route::of(&instrument.1), Some(instrument), by.cloned());
+        payment.covers = covers;
         self.set_state(at, PaymentState::Planned);
         Money(most.0 - amount.0)
     }

@@ -1,20 +1,23 @@
 //! The sales on one payer's bills, and how much of each is collected. That follows from the ledger alone, so partial
 //! payments, returns, disputes and write-offs need no rules here.
+//!
+//! A credit is no payment. Where credits leave a bill's payable below its sales, they have taken the place of money
+//! for other bills, so that part of the sales is collected only as far as the payer's other bills are paid.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::Currency;
-use crate::base::money::Money;
+use crate::base::money::{Money, SCALE};
 use crate::base::time::CycleId;
-use crate::base::wide::{Rounding, multiply_divide};
+use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::billing::sales::{ListingKey, Sale};
 use crate::books::day::Day;
-use crate::books::ledger::{Item, ItemKey, Ledger, MEMORY_DAYS, Reversal};
+use crate::books::ledger::{Item, ItemKey, Ledger, MEMORY_DAYS, Reversal, total};
 use crate::books::notify::event::SaleChange;
 use crate::books::payer::Payer;
-use crate::books::session::BookedBill;
+use crate::books::session::{AMOUNT_LIMIT, BookedBill};
 
 /// A settled bill's sales are kept so long after their last change. Its payment can come back for [`MEMORY_DAYS`]
 /// after the payment's own last change, which may be the end of a dispute.
@@ -30,6 +33,8 @@ struct BillSales {
     cycle: CycleId,
     /// Less the credit documents for the bill.
     payable: (Money, Currency),
+    /// The cycle of the newest document that is about it. Bills of later cycles cannot hold back its sales.
+    last_cycle: CycleId,
     changed_on: Day,
     sales: Vec<SaleState>,
 }
@@ -38,6 +43,8 @@ struct BillSales {
 struct SaleState {
     listing: ListingKey,
     amount: Money,
+    /// With its tax, in the currency of the payable.
+    gross: Money,
     collected: Money,
     /// The amount has changed since [`PayerSales::collect`], which ends every change.
     #[serde(skip)]
@@ -65,30 +72,32 @@ impl PayerSales {
         });
         let bills: BTreeMap<u64, &Item> = bills.filter(|(_, item)| item.currency == document.currency).collect();
 
-        for Sale { listing, amount } in sales {
+        for Sale { listing, amount, gross } in sales {
             // A credit lowers the sales that it is about, newest first. The rest of it counts at once.
             let mut rest = *amount;
             let about = self.0.iter_mut().rev().filter(|own| is_about(own.number, own.cycle));
             for sale in about.flat_map(|own| &mut own.sales).filter(|own| own.is_of(listing) && own.amount.0 > 0) {
                 let part = Money(sale.amount.0.min(-rest.0).max(0));
-                sale.add(-part);
+                sale.add(-part, -share(sale.gross, part, sale.amount));
                 rest.0 += part.0;
             }
 
-            // A charge on a document that asks for nothing is paid with the bill that the document lowers.
-            let unpaid = bills.iter().rfind(|(_, item)| !item.unpaid().is_zero());
-            let (number, cycle, payable) = match unpaid.filter(|_| document.payable.0 <= 0 && rest.0 > 0) {
-                Some((number, item)) => (*number, item.cycle.unwrap_or(document.cycle), item.unpaid()),
-                None => (document.number, document.cycle, document.payable),
-            };
             if !rest.is_zero() {
-                let (payable, changed_on) = ((payable, document.currency), document.day);
-                self.bill_or(BillSales { number, cycle, payable, changed_on, sales: Vec::new() }).add(listing, rest);
+                let BookedBill { number, cycle, day: changed_on, .. } = *document;
+                let payable = (document.payable.max(Money::ZERO), document.currency);
+                let new = BillSales { number, cycle, payable, last_cycle: cycle, changed_on, sales: Vec::new() };
+                self.bill_or(new).add(listing, rest, share(*gross, rest, *amount));
             }
         }
 
+        if document.payable >= Money::ZERO {
+            return;
+        }
+        let about = self.0.iter_mut().filter(|own| is_about(own.number, own.cycle));
+        about.for_each(|own| own.last_cycle = own.last_cycle.max(document.cycle));
+
         // A credit document closes its bills in the ledger's order. That is no payment, so it lowers their payables.
-        let mut rest = -document.payable.0.min(0);
+        let mut rest = -document.payable.0;
         for (number, item) in &bills {
             let part = item.unpaid().0.min(rest);
             self.lower_payable(*number, (part, document.currency));
@@ -107,8 +116,12 @@ impl PayerSales {
             // A bill leaves the ledger only once it is settled.
             let item = ledger.map(|ledger| ledger.get(&ItemKey::Bill(bill.number)));
             let unpaid = item.map_or(bill.payable.0, |item| item.map_or(Money::ZERO, Item::unpaid));
+            let credited = bill.paid_by_credits();
+            let held =
+                ledger.filter(|_| !credited.is_zero()).map_or(credited, |own| bill.unpaid_beside(own).min(credited));
+            let (unpaid, payable) = (Money(unpaid.0 + held.0), Money(bill.payable.0.0.max(0) + credited.0));
             for sale in &mut bill.sales {
-                let collected = sale.collected_with(unpaid, bill.payable.0);
+                let collected = sale.collected_with(unpaid, payable);
                 let change = Money(collected.0.saturating_sub(std::mem::replace(&mut sale.collected, collected).0));
                 if std::mem::take(&mut sale.is_changed) || !change.is_zero() {
                     let (number, listing, sale) = (bill.number, sale.listing.clone(), sale.amount);
@@ -116,7 +129,7 @@ impl PayerSales {
                     bill.changed_on = today;
                 }
             }
-            !matches!(item, Some(None)) || today <= bill.changed_on.plus(KEPT_DAYS)
+            !matches!(item, Some(None)) || !unpaid.is_zero() || today <= bill.changed_on.plus(KEPT_DAYS)
         });
         changes
     }
@@ -137,12 +150,32 @@ impl PayerSales {
 }
 
 impl BillSales {
-    fn add(&mut self, listing: &ListingKey, amount: Money) {
+    /// By how much its sales exceed its payable. Rounding explains a minor unit for each.
+    fn paid_by_credits(&self) -> Money {
+        let gross = self.sales.iter().fold(0, |sum: i128, own| sum.saturating_add(own.gross.0.max(0)));
+        let excess = gross.min(AMOUNT_LIMIT.0) - self.payable.0.0.max(0);
+        let rounding = self.sales.len() as i128 * power_of_ten(SCALE - self.payable.1.minor_unit());
+        Money(if excess > rounding { excess } else { 0 })
+    }
+
+    /// The unpaid amount of the other bills that its credits may be about.
+    fn unpaid_beside(&self, ledger: &Ledger) -> Money {
+        let is_other = |item: &&Item| matches!(item.key, ItemKey::Bill(number) if number != self.number);
+        let bills = ledger.items().iter().filter(is_other);
+        total(
+            bills
+                .filter(|item| item.currency == self.payable.1 && item.cycle <= Some(self.last_cycle))
+                .map(Item::unpaid),
+        )
+    }
+
+    fn add(&mut self, listing: &ListingKey, amount: Money, gross: Money) {
         match self.sales.iter_mut().find(|own| own.listing == *listing) {
-            Some(sale) => sale.add(amount),
+            Some(sale) => sale.add(amount, gross),
             None => self.sales.push(SaleState {
                 listing: listing.clone(),
                 amount,
+                gross,
                 collected: Money::ZERO,
                 is_changed: true,
             }),
@@ -156,7 +189,8 @@ impl SaleState {
         (&self.listing.seller, &self.listing.service) == (&listing.seller, &listing.service)
     }
 
-    fn add(&mut self, amount: Money) {
+    fn add(&mut self, amount: Money, gross: Money) {
+        self.gross.0 = self.gross.0.saturating_add(gross.0);
         self.amount.0 = self.amount.0.saturating_add(amount.0);
         self.is_changed |= !amount.is_zero();
     }
@@ -169,4 +203,10 @@ impl SaleState {
         let decimals = self.listing.currency.minor_unit() as i32;
         exact.and_then(|own| Money(own).round(decimals, Rounding::HalfUp)).unwrap_or_default()
     }
+}
+
+/// `amount * part / whole`, where `part` and `whole` have the same sign.
+fn share(amount: Money, part: Money, whole: Money) -> Money {
+    multiply_divide(amount.0, part.0.saturating_abs(), whole.0.saturating_abs().max(1), Rounding::HalfUp)
+        .map_or(amount, Money)
 }

@@ -14,12 +14,12 @@ use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Aggregation;
 use crate::usage::segment::Definition;
 
-/// Counts the amount on both meters or on neither. `catalogue` is the version that prices the seller's current cycle.
+/// Counts the amount on both meters or on neither. `catalogue` is the version that prices the cycle of `at`.
 pub(in crate::machine) fn count_proceeds(
     live: &mut LiveSlot,
     (catalogues, catalogue): (&Catalogues<'_>, &Catalogue),
     (listing, amount): (&ListingKey, Money),
-    (now, machine): (Timestamp, u32),
+    (at, now, machine): (Timestamp, Timestamp, u32),
 ) -> Result<(), Refusal> {
     let (proceeds, commission) = (series_of(catalogue, listing, PROCEEDS)?, series_of(catalogue, listing, COMMISSION)?);
     let window = Window::new(now, machine);
@@ -30,8 +30,8 @@ pub(in crate::machine) fn count_proceeds(
             target: Target::of_definition(live, catalogues, definition)?,
             definition: Some(definition),
             quantity: amount.0 / power_of_ten(SCALE - u32::from(definition.scale)),
-            start: now,
-            cycle: window.running,
+            start: at,
+            cycle: at.cycle().ordinal(),
             end: None,
             amount: None,
             corrected: &[],

@@ -45,5 +45,5 @@ pub(super) fn posting_bytes(postings: &[Posting]) -> usize {
 /// The same for sales.
 pub(super) fn sale_bytes(sales: &[Sale]) -> usize {
     let names = |own: &ListingKey| own.seller.as_str().len() + own.service.len() + own.offer.len();
-    sales.iter().map(|own| 32 + names(&own.listing)).sum()
+    sales.iter().map(|own| 48 + names(&own.listing)).sum()
 }

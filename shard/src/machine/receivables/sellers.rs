@@ -125,7 +125,8 @@ impl State {
         Ok(Done::Changed)
     }
 
-    /// Counts collected sales as the seller's usage of this moment.
+    /// Counts collected sales as the seller's usage of this moment. After its end they are late usage of its last
+    /// moment.
     fn credit_seller(&mut self, slot: Slot, listing: &ListingKey, amount: Money) -> Result<(), Refusal> {
         let (seller, reject) = (&listing.seller, |detail: String| Refusal::new(Reason::InvalidValue, detail));
         let data = self.slots[usize::from(slot.0)]
@@ -136,7 +137,9 @@ impl State {
             let detail = format!("there is no customer '{seller}'; add it with the sellers' catalogue");
             return Err(Refusal::new(Reason::UnknownCustomer, detail));
         };
-        let inputs = self.inputs_of(seller, root.calendar().cycle_at(self.stamp).max(root.first()))?;
+        let end = root.exception().and_then(|row| row.hierarchy.end_reached(self.stamp));
+        let at = end.map_or(self.stamp, |day| Timestamp(root.calendar().instant(day).0 - 1));
+        let inputs = self.inputs_of(seller, root.calendar().cycle_at(at).max(root.first()))?;
         let catalogue = self.compiled.get(&inputs.catalogue_hash).expect("every version in use was loaded");
         if catalogue.currency != listing.currency {
             return Err(reject(format!(
@@ -149,7 +152,7 @@ impl State {
         }
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the seller was just found");
         let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
-        count_proceeds(live, (&catalogues, catalogue), (listing, amount), (self.stamp, self.machine))
+        count_proceeds(live, (&catalogues, catalogue), (listing, amount), (at, self.stamp, self.machine))
     }
 }
 

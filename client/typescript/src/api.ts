@@ -2240,11 +2240,11 @@ export interface Sale {
   /** The offer of the buyer's agreement. */
   offer: string;
   /** The amount of the sale, less its credit notes. */
-  sale: Decimal;
+  sale: string;
   /** The part of the sale that the buyer has paid. */
-  collected: Decimal;
+  collected: string;
   /** The change of `collected` within the date range. It is negative after a refund or a returned payment. */
-  change: Decimal;
+  change: string;
   /** The currency of the buyer's catalogue. */
   currency: string;
   /** The time of the last change within the date range. */

@@ -1542,9 +1542,9 @@ class Sale:
     bill: str
     service: str
     offer: str
-    sale: Decimal
-    collected: Decimal
-    change: Decimal
+    sale: str
+    collected: str
+    change: str
     currency: str
     changed_at: datetime
 

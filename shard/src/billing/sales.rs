@@ -77,6 +77,10 @@ pub fn net_amounts<'b>(
         sum.0 = net.fold(sum.0, |sum, line| sum.saturating_add(line.amount.0));
     }
 
+    if sums.is_empty() {
+        return sums;
+    }
+
     // The lines of a credit note are in the currency of its payable.
     let credited = credited.filter(|_| body.exchange.is_none());
     let decimals = credited.map_or(body.priced_in(), |own| own.from).minor_unit() as i32;

@@ -432,7 +432,10 @@ pub struct Catalogue {
 /// The sellers of one catalogue version. Everything is empty if it has none.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sellers {
-    pub by_service: BTreeMap<Arc<str>, AccountId>,
+    /// Only looked up, for each item of each bill.
+    pub by_service: HashMap<Arc<str>, AccountId, FixedState>,
+    /// The same services, in order.
+    pub services: BTreeSet<Arc<str>>,
     /// By meter, so that rating looks up no name.
     pub has_seller: Vec<bool>,
     /// The services that each declared SKU can price.

@@ -17,7 +17,9 @@ pub const OFFER: &str = "offer";
 impl Sellers {
     pub fn of(document: &CatalogueDocument) -> Sellers {
         let sold = document.services.iter().filter_map(|own| Some((own.id.as_str().into(), own.seller.clone()?)));
-        Sellers { by_service: sold.collect(), ..Sellers::default() }
+        let mut sellers = Sellers { by_service: sold.collect(), ..Sellers::default() };
+        sellers.services = sellers.by_service.keys().cloned().collect();
+        sellers
     }
 
     /// Called once the meters know their SKUs, and again once fees have added their meters.
@@ -67,6 +69,6 @@ impl Catalogue {
 
     /// The services that have a seller, in order.
     pub fn sellers_services(&self) -> impl Iterator<Item = &str> {
-        self.sellers.by_service.keys().map(|service| &**service)
+        self.sellers.services.iter().map(|service| &**service)
     }
 }

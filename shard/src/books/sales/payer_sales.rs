@@ -154,8 +154,8 @@ impl BillSales {
     fn paid_by_credits(&self) -> Money {
         let gross = self.sales.iter().fold(0, |sum: i128, own| sum.saturating_add(own.gross.0.max(0)));
         let excess = gross.min(AMOUNT_LIMIT.0) - self.payable.0.0.max(0);
-        let rounding = self.sales.len() as i128 * power_of_ten(SCALE - self.payable.1.minor_unit());
-        Money(if excess > rounding { excess } else { 0 })
+        let rounding = || self.sales.len() as i128 * power_of_ten(SCALE - self.payable.1.minor_unit());
+        Money(if excess > 0 && excess > rounding() { excess } else { 0 })
     }
 
     /// The unpaid amount of the other bills that its credits may be about.
@@ -199,7 +199,10 @@ impl SaleState {
         if unpaid.is_zero() || self.amount < Money::ZERO {
             return self.amount;
         }
-        let exact = multiply_divide(self.amount.0, (payable.0 - unpaid.0).max(0), payable.0.max(1), Rounding::Down);
+        if unpaid >= payable {
+            return Money::ZERO;
+        }
+        let exact = multiply_divide(self.amount.0, payable.0 - unpaid.0, payable.0, Rounding::Down);
         let decimals = self.listing.currency.minor_unit() as i32;
         exact.and_then(|own| Money(own).round(decimals, Rounding::HalfUp)).unwrap_or_default()
     }

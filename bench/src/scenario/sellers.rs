@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use reckoner_client::client::Client;
 use reckoner_client::files::standard::IMPORT_ROWS_MAX;
 use reckoner_client::proto::{
@@ -89,6 +89,9 @@ pub async fn run(options: Options) -> Result<()> {
         for turn in if month % 2 == 0 { [0, 1] } else { [1, 0] } {
             let market = &markets[turn];
             market.push(cycle, month).await?;
+            for own in &markets {
+                own.await_idle().await?;
+            }
             let bills = options.customers + market.sellers();
             seconds[turn] = market.cpu_of(async { close_all(&market.client, cycle, bills).await.map(drop) }).await?;
             sums[turn] += seconds[turn];
@@ -233,6 +236,15 @@ impl Market {
                 ensure!(begun.elapsed() < PATIENCE, "s{seller} has earned {earned}, not {expected}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Snapshots and revenue totals of earlier steps would otherwise count as part of some closes.
+    async fn await_idle(&self) -> Result<()> {
+        let (begun, pause) = (Instant::now(), Duration::from_millis(500));
+        while self.cpu_of(tokio::time::sleep(pause).map(Ok)).await? > pause.as_secs_f64() / 10.0 {
+            ensure!(begun.elapsed() < PATIENCE, "the node does not become idle");
         }
         Ok(())
     }

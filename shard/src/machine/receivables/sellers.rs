@@ -44,7 +44,7 @@ impl TotalsDue {
         let pending =
             pending.map(|(listing, total, obstacle)| (data.slot, listing.clone(), total, obstacle.map(Box::from)));
         self.pending.extend(pending.take(TOTALS_MAX - self.pending.len()));
-        self.unconfirmed.extend(sales.unconfirmed().cloned().take(TOTALS_MAX - self.unconfirmed.len()));
+        self.unconfirmed.extend(sales.unconfirmed().take(TOTALS_MAX - self.unconfirmed.len()).cloned());
     }
 }
 

@@ -153,8 +153,8 @@ describe("the console", { skip }, () => {
     );
     assert.deepEqual(await look(page, "effect"), []);
 
-    const { versions } = await town.call("/v1/catalogues");
-    assert.equal(versions.filter((own) => own.name === "cloud").length, 1);
+    // One version of each of the two catalogues.
+    assert.equal((await town.call("/v1/catalogues")).versions.length, 2);
     await button(page, "Apply…").click();
     await button(page, "Apply").click();
     await page.getByText(/The documents (were|are being) applied/).waitFor();

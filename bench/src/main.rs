@@ -173,7 +173,7 @@ enum Scenario {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(200..))]
         payers: u32,
     },
-    /// What marketplace sellers add to the CPU time of a bill run, and of payments
+    /// CPU time of a bill run and of payments, with and without marketplace sellers
     Sellers(sellers::Options),
     /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
     Family {

@@ -2229,7 +2229,7 @@ export interface MailReply {
   verdict: string;
 }
 
-/** What one bill charges for one service of a seller, at the end of the date range. Amounts are without tax. */
+/** The charges for one service of a seller on one bill, at the end of the date range. Amounts are without tax. */
 export interface Sale {
   /** The ID of the buying customer. */
   buyer: string;

@@ -1536,7 +1536,7 @@ class MailReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Sale:
-    """What one bill charges for one service of a seller, at the end of the date range. Amounts are without tax."""
+    """The charges for one service of a seller on one bill, at the end of the date range. Amounts are without tax."""
 
     buyer: str
     bill: str

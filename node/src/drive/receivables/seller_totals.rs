@@ -19,7 +19,7 @@ use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
 
-/// How long another shard may take. What it has not answered by then is sent again.
+/// The timeout for another shard. Unanswered messages are sent again.
 const CARRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A message to another slot.

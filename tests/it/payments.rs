@@ -25,6 +25,21 @@ async fn count(client: &Client, state: &str) -> anyhow::Result<usize> {
     Ok(client.all_payments(ListPaymentsRequest { state: state.to_owned(), ..Default::default() }).await?.len())
 }
 
+/// Waits until so many customers have paid, and advances the clock in steps while all others wait for their next void.
+/// An order in flight would miss its deadline at each step, and the node would then slow down as if for an overload.
+async fn resolve_unknown_payments(shop: &Shop, payers: usize, step: i64) -> anyhow::Result<()> {
+    eventually("an outcome for every payment", async || {
+        let payments = shop.client.all_payments(ListPaymentsRequest::default()).await?;
+        let [received, unknown] =
+            ["received", "unknown"].map(|state| payments.iter().filter(|own| own.state == state).count());
+        if unknown > 0 && received + unknown >= payers {
+            shop.clock.pass(step);
+        }
+        Ok((received >= payers).then_some(()))
+    })
+    .await
+}
+
 /// Waits until each of so many customers has paid its one bill, and compares both books.
 async fn check_paid_once(client: &Client, sandbox: &Sandbox, payers: usize) -> anyhow::Result<()> {
     eventually("every payment", async || Ok((count(client, "received").await? >= payers).then_some(()))).await?;
@@ -86,11 +101,7 @@ async fn each_bill_is_paid_once_while_answers_are_lost_doubled_and_shuffled() ->
     let faults = Faults { lose_requests: 10, lose_answers: 20, double_notices: 10, shuffle: 30, ..Faults::default() };
     shop.sandbox.set_faults(Faults { forget_keys_seconds: Some(0), ..faults });
     shop.clock.go("2026-10-17");
-    eventually("an end of all doubts", async || {
-        shop.clock.pass(20 * MINUTE);
-        Ok((count(&shop.client, "received").await? >= payers).then_some(()))
-    })
-    .await?;
+    resolve_unknown_payments(&shop, payers, 20 * MINUTE).await?;
     check_paid_once(&shop.client, &shop.sandbox, payers).await?;
     assert!(count(&shop.client, "refused").await? > 0, "no request was lost");
 
@@ -142,11 +153,8 @@ async fn a_provider_that_is_away_is_asked_and_then_left_to_a_person() -> anyhow:
     eventually("doubt", async || Ok((count(&shop.client, "unknown").await? == 2).then_some(()))).await?;
     shop.clock.pass(13 * HOUR);
     shop.sandbox.set_faults(Faults { down: false, ..away.clone() });
-    eventually("an answer", async || {
-        shop.clock.pass(MINUTE);
-        Ok((count(&shop.client, "received").await? == 2).then_some(()))
-    })
-    .await?;
+    resolve_unknown_payments(&shop, 2, MINUTE).await?;
+    assert_eq!(count(&shop.client, "received").await?, 2);
 
     shop.sandbox.set_faults(away);
     shop.add_cards(2..3, "tok").await?;

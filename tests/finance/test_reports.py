@@ -87,3 +87,19 @@ class ReportsTest(ShopTest):
         self.shop.set_clock("2026-11-02T10:00:00")
         wait_until("revenue is added up", lambda: self.shop.metric("reckoner_revenue_bills_total") == [issued])
         self.assertEqual(report(), before)
+
+    def test_recurring_revenue_ends_with_a_yearly_plan(self):
+        self.shop.open(CATALOGUE + PLAN + PLAN.replace("name: yearly", "name: large").replace("1200", "3600"))
+        for name in ("leaves", "grows"):
+            self.shop.run(f"customers create {name} --plan yearly --since 2026-09-01 --close manual")
+        self.shop.run("cycles close --all --cycle 2026-09")
+        self.shop.set_clock("2026-11-11T09:00:00")
+        self.shop.run("subscriptions end --customer leaves")
+        self.shop.run("subscriptions change large --customer grows")
+        self.shop.set_clock("2026-12-02T09:00:00")
+        for cycle in ("2026-10", "2026-11"):
+            self.shop.run(f"cycles close --all --cycle {cycle}")
+
+        # November has 10 days of both plans at 100 a month, and 20 days of one at 300.
+        [euros] = self.shop.request("GET /v1/revenue?from=2026-09&until=2027-02")["currencies"]
+        self.assertEqual([own["recurring"] for own in euros["months"]], ["200.00"] * 2 + ["266.67"] + ["300.00"] * 3)

@@ -48,6 +48,13 @@ pub struct RevenueTotals {
     rows: Arc<Vec<u8>>,
 }
 
+/// The time that a line of a recurring fee pays for, within the fee's billing period.
+#[derive(Clone, Copy)]
+struct FeeTime {
+    part: Period,
+    whole: Period,
+}
+
 impl RevenueTotals {
     pub fn rows(&self) -> impl Iterator<Item = RevenueRow> {
         let mut rest = &self.rows[..];
@@ -119,10 +126,12 @@ impl RevenueSums {
         }
 
         // A fee's discounts and the tax in its price are spread like the fee.
-        let mut periods: BTreeMap<Option<u32>, Period> = BTreeMap::new();
-        for (item, part) in body.lines.iter().filter_map(|line| Some((line.item, fee_period(line)?))) {
-            let all = periods.entry(item).or_insert(part);
-            *all = Period { from: all.from.min(part.from), until: all.until.max(part.until) };
+        let mut periods: BTreeMap<Option<u32>, FeeTime> = BTreeMap::new();
+        let joined =
+            |all: Period, own: Period| Period { from: all.from.min(own.from), until: all.until.max(own.until) };
+        for (item, own) in body.lines.iter().filter_map(|line| Some((line.item, fee_period(line)?))) {
+            let all = periods.entry(item).or_insert(own);
+            *all = FeeTime { part: joined(all.part, own.part), whole: joined(all.whole, own.whole) };
         }
         for line in &body.lines {
             let period = match line.kind() {
@@ -135,18 +144,14 @@ impl RevenueSums {
         }
     }
 
-    /// Each whole month of the period gets the same share, whatever its number of days.
-    fn spread(&mut self, currency: Currency, service: &str, amount: i128, period: Period) {
-        let months =
-            std::iter::successors(Some(period.from.cycle()), |month| Some(month.next()).filter(|next| next > month));
-        let months = months.take_while(|month| month.start() < period.until);
-        let weight = |month: CycleId| {
-            let covered = period.until.min(month.end()).0 - period.from.max(month.start()).0;
-            i128::from(covered) * MONTH_WEIGHT / i128::from(month.end().0 - month.start().0)
-        };
-        let whole = months.clone().map(weight).sum::<i128>().max(1);
-        for month in months {
-            let share = multiply_divide(amount, weight(month), whole, Rounding::HalfUp).unwrap_or_default();
+    /// Each whole month gets the same share of the fee, whatever its number of days. A prorated amount is first scaled
+    /// up to its billing period, so the credit for unused time cancels the charge in each month that it covers.
+    fn spread(&mut self, currency: Currency, service: &str, amount: i128, FeeTime { part, whole }: FeeTime) {
+        let length = |period: Period| i128::from(period.until.0) - i128::from(period.from.0);
+        let fee = multiply_divide(amount, length(whole), length(part), Rounding::HalfUp).unwrap_or_default();
+        let all_weights = month_weights(whole).map(|(_, weight)| weight).sum::<i128>().max(1);
+        for (month, weight) in month_weights(part) {
+            let share = multiply_divide(fee, weight, all_weights, Rounding::HalfUp).unwrap_or_default();
             self.add((currency, month), service, [0, share]);
         }
     }
@@ -172,10 +177,21 @@ fn is_revenue(body: &BillBody, line: &Line) -> bool {
         && !matches!(&line.source, Source::Clause { clause, .. } if sells_prepayment(clause.as_str()))
 }
 
-/// The time that a line of a recurring fee pays for.
-fn fee_period(line: &Line) -> Option<Period> {
-    match &line.source {
-        Source::Fee { part, .. } => Some(*part).filter(|part| part.from < part.until),
+fn fee_period(line: &Line) -> Option<FeeTime> {
+    match line.source {
+        Source::Fee { part, of, .. } if part.from < part.until => {
+            Some(FeeTime { part, whole: Period { from: of.from.min(part.from), until: of.until.max(part.until) } })
+        }
         _ => None,
     }
+}
+
+/// The months that a period touches, each with the share of it that the period covers.
+fn month_weights(period: Period) -> impl Iterator<Item = (CycleId, i128)> {
+    let months =
+        std::iter::successors(Some(period.from.cycle()), |month| Some(month.next()).filter(|next| next > month));
+    months.take_while(move |month| month.start() < period.until).map(move |month| {
+        let covered = period.until.min(month.end()).0 - period.from.max(month.start()).0;
+        (month, i128::from(covered) * MONTH_WEIGHT / i128::from(month.end().0 - month.start().0))
+    })
 }

@@ -218,6 +218,8 @@ class SalesTest(MarketTest):
         shop.use("acme", cdn=70)
         shop.receive("acme", shop.close("acme"))
         await_obstacle("there is no customer 'cdnco'")
+        self.assertEqual(shop.sales("cdnco"), [("acme-0001", "70.00", "70.00")])
+        self.assertIn("UNKNOWN_CUSTOMER", shop.attempt("sellers sales cdnko").stderr)
         shop.apply(SELLERS.replace("name: sellers\n", "name: dollars\n").replace("EUR", "USD"))
         shop.add("cdnco", "dollars")
         await_obstacle("is in USD, but the sales are in EUR")

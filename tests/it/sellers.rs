@@ -1,14 +1,17 @@
 //! The shards of a backup are copied at different moments. Whichever side is behind, a restore leaves a seller with
-//! exactly what its buyers' ledgers have collected.
+//! exactly what its buyers' ledgers have collected. The sellers' other tests are in `tests/finance`, except for gRPC.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use reckoner_client::backup::layout::{MANIFEST, Manifest, image_name};
-use reckoner_client::proto::GetUsageRequest;
+use reckoner_client::client::Client;
+use reckoner_client::proto::{CreateTokenRequest, GetUsageRequest, Grant, PushRowsRequest, Role, UsageRow};
+use reckoner_client::trust::credentials::Credentials;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::placement::slot_of;
 use reckoner_tests::marketplace::{catalogues, import_of};
 use reckoner_tests::shop::{Shop, eventually};
@@ -44,12 +47,17 @@ fn set_back(backup: &Path, earlier: &Path, shard: u32) -> anyhow::Result<()> {
     Ok(std::fs::write(backup.join(MANIFEST), manifest.text())?)
 }
 
-async fn restore_with_one_shard_behind(is_seller_behind: bool) -> anyhow::Result<()> {
-    let mut shop = Shop::open(1, 1, json!({})).await?;
+async fn open_market() -> anyhow::Result<Shop> {
+    let shop = Shop::open(1, 1, json!({})).await?;
     shop.client.apply("market", catalogues("2026-09")).await?;
     assert_eq!(shop.client.job("market", Duration::from_secs(90)).await?.state, "done");
     shop.client.import(import_of("vendors", "2026-09", ["dbco".to_owned()])).await?;
     shop.client.import(import_of("market", "2026-09", (0..BUYERS).map(|own| format!("b{own}")))).await?;
+    Ok(shop)
+}
+
+async fn restore_with_one_shard_behind(is_seller_behind: bool) -> anyhow::Result<()> {
+    let mut shop = open_market().await?;
 
     // Even buyers have paid 10 at the earlier backup, and odd ones have no bill yet. Then each pays 30 more.
     for buyer in (0..BUYERS).step_by(2) {
@@ -91,4 +99,32 @@ async fn a_seller_that_is_behind_in_a_backup_catches_up() -> anyhow::Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seller_gives_back_what_its_buyers_have_lost_in_a_backup() -> anyhow::Result<()> {
     restore_with_one_shard_behind(false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sellers_token_pushes_only_its_own_rows() -> anyhow::Result<()> {
+    let shop = open_market().await?;
+    let grant = Some(Grant { roles: vec![Role::Producer.into()], services: vec!["db".into()], ..Grant::default() });
+    let token = shop.client.create_token(CreateTokenRequest { name: "db".into(), grant, ..Default::default() }).await?;
+    let seller = Client::lazy(&shop.cluster.endpoints(), Credentials::Token(token.text).into())?;
+
+    let start_ns = "2026-09-10".parse::<Timestamp>()?.0;
+    let row = |service: &str| UsageRow {
+        id: service.into(),
+        account: "b0".into(),
+        service: service.into(),
+        usage_type: "units".into(),
+        quantity: "5".into(),
+        start_ns,
+        ..UsageRow::default()
+    };
+    let rows = ["db", "cdn", "api"].map(row).into();
+    let reply = seller.push_rows(PushRowsRequest { producer: "meter".into(), epoch: None, rows }).await?;
+    let rejected = reply.verdicts.iter().filter(|own| format!("{own:?}").contains("only for service db"));
+    assert_eq!(rejected.map(|own| own.count).sum::<u32>(), 2, "{reply:?}");
+
+    let request = GetUsageRequest { customer: "b0".into(), cycle: "2026-09".into(), ..Default::default() };
+    let counters = shop.client.usage(request).await?.counters;
+    assert_eq!(counters.iter().map(|own| (&*own.service, &*own.quantity)).collect::<Vec<_>>(), [("db", "5")]);
+    Ok(())
 }

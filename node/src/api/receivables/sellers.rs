@@ -12,13 +12,14 @@ use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::event::{Event, EventKind, SaleChange};
-use reckoner_shard::machine::state::SlotData;
+use reckoner_shard::machine::state::{Blobs as _, SlotData};
 use tonic::{Request, Response, Status};
 
 use super::books_wire::{PAGE_ROWS, first_slot, optional, slots_from, token_after};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller;
+use crate::peers::blobs;
 use crate::peers::feed::{self, EventFilter};
 use crate::routing::context::Context;
 
@@ -57,6 +58,9 @@ async fn list_sales(context: &Arc<Context>, request: ListSalesRequest) -> Result
             "`until` must be a later day than `from`, because the `until` day is not included",
         ));
     }
+    if request.page_token.is_empty() {
+        check_known(context, &seller).await?;
+    }
     let (view, slots) = slots_from(context, first_slot(&request.page_token)?).await?;
     let (mut reply, mut reads) = (ListSalesReply::default(), 0);
     for slot in slots {
@@ -69,6 +73,18 @@ async fn list_sales(context: &Arc<Context>, request: ListSalesRequest) -> Result
         }
     }
     Ok(reply)
+}
+
+/// A seller has sales as soon as a catalogue names it, even before it is a customer.
+async fn check_known(context: &Arc<Context>, seller: &AccountId) -> Result<(), ApiError> {
+    let view = wire::read_of(context, seller, None).await?.1.view;
+    let Some(unknown) = view.root(seller).err() else { return Ok(()) };
+    blobs::catalogues_of(context, &view).await;
+    let versions = view.catalogues.values().flatten();
+    let is_named = versions
+        .filter_map(|version| context.catalogues.catalogue(&version.hash))
+        .any(|catalogue| catalogue.sellers_services().any(|service| catalogue.seller_of(service) == Some(seller)));
+    if is_named { Ok(()) } else { Err(unknown.into()) }
 }
 
 /// One row for each sale, from all its events in a period.

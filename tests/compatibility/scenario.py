@@ -2,6 +2,7 @@
 
 A release's fixtures are what this scenario leaves behind, and the JSON keys of a binary are those that it prints here.
 Add steps for new features, but remove none: the interface check expects every key of every release again.
+The customers for the features of release 0.2.0 are in storefront.py.
 """
 
 import re
@@ -10,9 +11,11 @@ import signal
 from pathlib import Path
 from typing import Any
 
+import storefront
 from harness import ROOT, Failure, Installation, free_address, wait_until
 
 CUSTOMERS = ["acme", "globex", "hooli", "included", "unrefunded", "abroad", "plain-1", "plain-2", "plain-3"]
+CUSTOMERS += storefront.CUSTOMERS
 
 # January to June are closed, and July is open.
 OPEN_MONTH = 7
@@ -50,6 +53,7 @@ class Scenario:
         self.outputs: list[tuple[str, Any]] = []
         self.tokens: dict[str, str] = {}
         self.address = free_address()
+        self.storefront = storefront.Storefront(installation, self.step)
 
     def play(self) -> None:
         """Leaves `data` after a crash in July, with a log beyond its snapshots, and `backup` from just before that log."""
@@ -59,15 +63,19 @@ class Scenario:
         installation.spawn(f"sandbox --listen {sandbox}", "sandbox.log")
         installation.environment["RECKONER_NODE_PAYMENT_PROVIDER"] = f"http://{sandbox}"
         installation.environment["RECKONER_NODE_WEBHOOK_NETWORKS"] = "127.0.0.0/8"
+        installation.environment["RECKONER_NODE_IDS_BYTES_MAX"] = str(storefront.IDS_BYTES_MAX)
         self.node = installation.serve("data", self.address, "--shards 2")
 
         self.sign_up()
+        self.storefront.sign_up()
         for month in range(1, OPEN_MONTH):
             self.advance(f"2025-{month + 1:02}-06T09:00:00")
+            self.await_renewal(f"2025-{month + 1:02}")
             self.push(f"usage-{month}.csv", USAGE, f"2025-{month:02}-20")
             if month == 3:
                 self.step("bills issue --customer acme --cycle 2025-03")
                 self.push("after-interim.csv", USAGE[:1], "2025-03-25")
+            self.storefront.before_close(month)
             self.step(f"cycles close --all --cycle 2025-{month:02}")
             if month == 1:
                 self.collect()
@@ -77,6 +85,7 @@ class Scenario:
                 self.await_bill("hooli", "shortfall")
                 # A node keeps two generations of snapshots, and this makes the older one.
                 self.step("cluster backup --to backup-april")
+            self.storefront.after_close(month)
         self.advance("2025-07-20T09:00:00")
         self.open_month()
         installation.stop(self.node, signal.SIGKILL)
@@ -103,6 +112,10 @@ class Scenario:
             )
 
         wait_until(f"{customer} has a {kind} bill", is_issued)
+
+    def await_renewal(self, cycle: str) -> None:
+        """A timer bills globex's fee for the new cycle. Waiting for that bill fixes its order with the close."""
+        wait_until(f"globex has a bill for {cycle}", lambda: storefront.bills(self.installation, "globex", cycle))
 
     def balance(self, customer: str) -> Any:
         return self.installation.json(f"payers show --customer {customer}")["payers"][0]["balances"][0]["balance"]
@@ -157,6 +170,7 @@ class Scenario:
         self.push("usage-7.csv", USAGE, "2025-07-10")
         self.await_event("signal.raised")
         self.step("bills issue --customer hooli --cycle 2025-07")
+        self.storefront.before_backup()
         self.step("cluster backup --to backup")
 
         # A backup takes a snapshot of every shard, so these are only in the log.
@@ -165,6 +179,7 @@ class Scenario:
         status, verdicts = self.installation.call("POST /v1/events", self.tokens["meter"], EVENT)
         if status != 200:
             raise Failure(f"the event was rejected: {verdicts}")
+        self.storefront.after_backup()
 
     def tour(self) -> None:
         """Runs the remaining commands for their JSON keys alone. It needs a running node, and changes its data."""
@@ -248,7 +263,7 @@ def queries() -> list[str]:
         "customers/nobody",
     ]
     paths += ["catalogues", "payments", "openings", "work", "tokens", "cycles/2025-06", "exports/2025-02/bills"]
-    return lines + [f"GET /v1/{path}" for path in paths]
+    return lines + [f"GET /v1/{path}" for path in paths] + storefront.queries()
 
 
 def answer(installation: Installation, query: str, token: str) -> Any:

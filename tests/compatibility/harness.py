@@ -31,6 +31,10 @@ def wait_until(what: str, is_true: Callable[[], object]) -> None:
         time.sleep(0.1)
 
 
+def storage_format(data_dir: Path) -> int:
+    return int(json.loads((data_dir / "identity.json").read_text())["format"])
+
+
 def free_address() -> str:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         return f"127.0.0.1:{listener.getsockname()[1]}"

@@ -7,7 +7,6 @@ of both versions have to agree on bills. This is not part of CI, which has no re
 """
 
 import argparse
-import json
 import shutil
 import subprocess
 import tempfile
@@ -17,7 +16,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import scenario
-from harness import Failure, Installation, free_address, wait_until
+from harness import Failure, Installation, free_address, storage_format, wait_until
 
 RECORDS_PER_FILE = 200
 
@@ -79,6 +78,8 @@ def push_until(installation: Installation, end: threading.Event) -> int:
 
 def upgrade(cluster: Cluster) -> None:
     old, new = cluster.old.binary, cluster.new.binary
+    # Every release so far has the same number for its machine version and its storage format.
+    released = storage_format(cluster.old.folder / "data-0")
     for title, at, binary, upgraded in [
         ("upgrade node 1", 0, new, 0),
         ("upgrade node 2", 1, new, 1),
@@ -89,12 +90,12 @@ def upgrade(cluster: Cluster) -> None:
         cluster.start(at, binary)
         cluster.wait()
         cluster.bill_next_month()
-        expect("machine version and format", cluster.versions(upgraded), {1})
+        expect("machine version and format", cluster.versions(upgraded), {released})
 
     print("upgrade node 3", flush=True)
     cluster.start(2, new)
     cluster.wait()
-    wait_until("all nodes have switched", lambda: all(min(cluster.versions(at)) > 1 for at in range(3)))
+    wait_until("all nodes have switched", lambda: all(min(cluster.versions(at)) > released for at in range(3)))
     cluster.bill_next_month()
 
 
@@ -112,10 +113,8 @@ def check_result(cluster: Cluster, sent: int) -> None:
 
     cluster.start(0, cluster.old.binary)
     expect("the old binary now exits", cluster.nodes[0].wait(60), 1)
-    identity = json.loads((new.folder / "data-0/identity.json").read_text())
-    expect(
-        "and names the format", f"it has format {identity['format']}" in (new.folder / "node-0.log").read_text(), True
-    )
+    message = f"it has format {storage_format(new.folder / 'data-0')}"
+    expect("and names the format", message in (new.folder / "node-0.log").read_text(), True)
 
 
 def main() -> None:

@@ -9,7 +9,8 @@ import unittest
 from pathlib import Path
 
 import scenario
-from harness import RELEASES, ROOT, Installation, wait_until
+import storefront
+from harness import RELEASES, ROOT, Installation, storage_format, wait_until
 from interfaces import breaks
 
 BINARY = Path(os.environ.get("RECKONER_BINARY", ROOT / "target/debug/reckoner"))
@@ -20,7 +21,7 @@ VOLATILE_IN_ESTIMATES = {"body", "body_hash"}
 
 
 def without_untaxed(estimate):
-    """An estimate less the lines that state a tax of nothing, which no release printed."""
+    """An estimate less the lines that state a tax of nothing, which release 905223a6 did not print."""
     lines = [line for line in estimate["lines"] if (line["kind"], line["amount"]) != ("tax", "0")]
     return estimate | {"lines": lines}
 
@@ -28,7 +29,7 @@ def without_untaxed(estimate):
 def differences(recorded, found, path=""):
     """Where an answer lacks or changes something that was recorded. It may have further keys."""
     if isinstance(recorded, dict) and isinstance(found, dict):
-        if found.get("status") == "estimate" and "lines" in found:
+        if found.get("status") == "estimate" and "lines" in found and recorded == without_untaxed(recorded):
             found = without_untaxed(found)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
         for key in recorded.keys() - skipped:
@@ -45,10 +46,17 @@ def text_of(page):
     return re.sub(r"<style>.*?</style>|<[^>]*>", " ", page, flags=re.DOTALL).split()
 
 
+def invoice_numbers(bills):
+    return [bill["invoice_number"] for bill in bills if bill.get("invoice_number")]
+
+
 class Release:
     """The tests of one release's fixtures."""
 
     name = ""
+    # The bills that the release issued or voided after its backup.
+    issued_in_tail = ()
+    voided_in_tail = ()
     maxDiff = None
 
     def setUp(self):
@@ -57,6 +65,7 @@ class Release:
             tar.extractall(self.folder, filter="data")
         self.manifest = json.loads((self.folder / "manifest.json").read_text())
         self.tokens = self.manifest["tokens"]
+        self.released_format = storage_format(self.folder / "data")
         self.reckoner = self.enterContext(Installation(BINARY, self.folder))
         self.reckoner.set_clock(self.manifest["now"])
 
@@ -93,7 +102,9 @@ class Release:
         self.go_on(has_tail=True)
 
         # The directory now has records of both releases.
-        wait_until("the format is raised", lambda: self.reckoner.metric("reckoner_storage_format")[0] > 1)
+        wait_until(
+            "the format is raised", lambda: self.reckoner.metric("reckoner_storage_format")[0] > self.released_format
+        )
         self.reckoner.run("cluster backup --to mixed")
         self.serve("data")
         self.assertEqual(self.payable("plain-1", "2025-07"), "76.80")
@@ -102,8 +113,9 @@ class Release:
         self.reckoner.run("cluster backup verify backup")
         self.reckoner.run("node restore --from backup --data-dir restored")
         # The released program must reject this directory, and not take it for a damaged one of its own.
-        self.assertGreater(json.loads((self.folder / "restored/identity.json").read_text())["format"], 1)
+        self.assertGreater(storage_format(self.folder / "restored"), self.released_format)
         self.serve("restored")
+        self.forget_tail_bills()
         self.check_bills()
         self.check_tokens()
         self.resend(file for file in sorted(self.folder.glob("*.csv")) if file.name != "tail.csv")
@@ -113,6 +125,19 @@ class Release:
         self.serve("data-restored")
         self.check_tokens()
         self.go_on(has_tail=False)
+
+    def forget_tail_bills(self):
+        """Reduces the recorded bills to their state at the backup."""
+        for file in (self.folder / "exported").glob("*.json"):
+            recorded = json.loads(file.read_text())
+            recorded["bills"] = [
+                bill | {"status": "issued"} if bill["number"] in self.voided_in_tail else bill
+                for bill in recorded["bills"]
+                if bill["number"] not in self.issued_in_tail
+            ]
+            file.write_text(json.dumps(recorded))
+        for number in [*self.issued_in_tail, *self.voided_in_tail]:
+            next((self.folder / "printed").glob(f"*.{number}.html")).unlink()
 
     def check_bills(self):
         """Every bill is there with the same bytes, verifies from the node's state, and prints the same."""
@@ -176,12 +201,165 @@ class Release:
             self.verified(customer, "2025-07")
 
 
+class ReleaseWithStorefront(Release):
+    """The tests of a release from 0.2.0 on, whose fixtures also have the customers of storefront.py."""
+
+    issued_in_tail = ("upgrader-0003", "prepaid-0009", "reissued-0011", "reissued-0012", "wholesaler-0002")
+    voided_in_tail = ("reissued-0008",)
+
+    def go_on(self, has_tail):
+        lost_numbers = set() if has_tail else self.resume_numbering()
+        self.resend_record_ids(has_tail)
+        self.restate_totals(has_tail)
+        self.use_top_ups()
+        self.change_subscriptions(has_tail)
+        self.reverse_old_bills()
+        self.collect_sales(has_tail)
+
+        # This closes July for all customers.
+        super().go_on(has_tail)
+        self.check_july(has_tail)
+        self.check_invoice_numbers(lost_numbers)
+        for customer, cycle in sorted({(bill["customer"], bill["cycle"]) for bill in self.storefront_bills()}):
+            with self.subTest(customer=customer, cycle=cycle):
+                self.verified(customer, cycle)
+
+    def bills(self, customer, cycle=""):
+        return storefront.bills(self.reckoner, customer, cycle)
+
+    def storefront_bills(self):
+        return [bill for customer in storefront.CUSTOMERS for bill in self.bills(customer)]
+
+    def push(self, rows, flags="", header=storefront.HEADER, exit_code=0):
+        (self.folder / "rows.txt").write_text(header + "".join(f"{row}\n" for row in rows))
+        return self.reckoner.json(f"usage push -f rows.txt --format csv {flags}", (exit_code,))
+
+    def resume_numbering(self):
+        """Resumes after the last numbers that the release issued. Returns the numbers that the backup lacks."""
+        answers = self.manifest["answers"]
+        recorded = [answers[f"bills list --customer {customer}"]["bills"] for customer in storefront.CUSTOMERS]
+        issued = {number for bills in recorded for number in invoice_numbers(bills)}
+        last = {number.split("-")[0]: number for number in sorted(issued)}
+        self.reckoner.run("numbers resume " + " ".join(f"--last {number}" for number in last.values()))
+        lost = issued - set(invoice_numbers(self.storefront_bills()))
+        self.assertEqual(len(lost), len(self.issued_in_tail))
+        return lost
+
+    def resend_record_ids(self, has_tail):
+        # At most 400 of the first 1,200 ids fit in memory. The node updates this metric in the background.
+        wait_until("800 ids are on disk", lambda: sum(self.reckoner.metric("reckoner_ids_on_disk")) >= 800)
+        for name in ["stream", "refilled", *(f"month-{month}" for month in range(1, 8))]:
+            report = self.reckoner.json(f"usage push -f storefront/{name}.csv")
+            self.assertEqual(report["duplicate"], report["records"], name)
+        report = self.reckoner.json("usage push -f storefront/tail-stream.csv")
+        self.assertEqual(report["duplicate" if has_tail else "accepted"], 600)
+
+        # The oldest id is on disk, with a quantity of 1.
+        report = self.push(["stream/0,streamer,api,calls,2,2025-07-12T00:00:00Z"], exit_code=1)
+        self.assertEqual([problem["reason"] for problem in report["problems"]], ["ID_REUSED"])
+
+    def restate_totals(self, has_tail):
+        push = "usage push --restate --producer export -f storefront/{}.totals.csv"
+        self.assertEqual(self.reckoner.json(push.format("june-3"))["duplicate"], 3)
+        older = self.reckoner.json(push.format("july-1"), (1,))
+        self.assertEqual([problem["reason"] for problem in older["problems"]], ["VERSION_CONFLICT"])
+        self.assertEqual(self.reckoner.json(push.format("tail-july-3"))["duplicate"], 4 if has_tail else 2)
+
+        # July's totals become 500, 250, 150, 180 and 120.
+        rows = ["restated,api,calls,180,2025-07-04T00:00:00Z", "restated,api,calls,120,2025-07-05T00:00:00Z"]
+        self.push(rows, "--restate --producer export", storefront.TOTALS_HEADER)
+
+    def use_top_ups(self):
+        # The stored id of a top-up keeps a repetition from adding to the balance.
+        self.reckoner.run("customers top-up prepaid --id order-2 --amount 100")
+        self.push(["more,prepaid,api,calls,1000,2025-07-19"])
+
+    def change_subscriptions(self, has_tail):
+        if not has_tail:
+            self.reckoner.run("subscriptions change business --customer upgrader")
+            wait_until("the upgrade is billed", lambda: len(self.bills("upgrader")) == 3)
+        # 3,650 x 1.2, the credit note, and 351 days from 20 July x (20 - 10) x 1.2.
+        self.assertEqual([bill["payable"] for bill in self.bills("upgrader")], ["4380.00", "-240.00", "4212.00"])
+        self.reckoner.run("subscriptions end --customer annual --from 2025-07-26")
+
+    def reverse_old_bills(self):
+        # March's books cost 100 x 0.9 x 1.05 = 94.50, of which 54.00 were credited.
+        march = self.bills("reissued", "2025-03")[0]["number"]
+        self.reckoner.run(f"bills refund --customer reissued --bill {march} --line 1 --reason rest")
+        self.assertEqual(self.bills("reissued")[-1]["payable"], "-40.50")
+
+        # 50 x 0.75 x 1.2, with the coupon that ran in that month.
+        march = self.bills("couponed", "2025-03")[0]["invoice_number"]
+        self.reckoner.run(f"bills void --customer couponed --bill {march} --reason address --confirm")
+        self.assertEqual([bill["payable"] for bill in self.bills("couponed", "2025-03")], ["45.00", "-45.00", "45.00"])
+
+    def collect_sales(self, has_tail):
+        # The buyer pays the rest of June's 1,800.00.
+        self.reckoner.run(f"payments receive --customer buyer --amount {450 if has_tail else 900} --reference rest")
+        # In July, 1,000 of the buyer's sale are collected, and 600 / 1.2 = 500 of the wholesaler's.
+        # The statement is -1,500 + (1,000 x 0.20 + 500 x 0.05) x 1.2.
+        storefront.await_statement(self.reckoner, "2025-07", "-1230.00")
+
+    def check_july(self, has_tail):
+        expected = {
+            # 159 unused days x 20, less the credit note of 500 before tax: -2,680 x 1.2.
+            "annual": "-3216.00",
+            # 150 x 0.10 x 1.2; the fees are on the purchase bills.
+            "upgrader": "18.00",
+            # The balance is 200 - 5 x 30 + 100 - 20 credited = 130, or 170 with the last top-up.
+            # (2,000 x 0.10 - balance) x 1.2
+            "prepaid": "36.00" if has_tail else "84.00",
+            # June used 50 of the credit of 80: (50 + 200 x 0.10 - 30) x 0.75 x 1.2.
+            "couponed": "36.00",
+            # 1,000 x 0.10 x 0.9 x 1.2 + 100 x 0.9 x 1.05, under the contract of February's void.
+            "reissued": "202.50",
+            # (10,000 + 5,000) x 0.10 x 1.2
+            "buyer": "1800.00",
+            # 25,000 x 0.08 x 1.2
+            "wholesaler": "2400.00",
+            # See collect_sales.
+            "seller": "-1230.00",
+            # 1,200 x 0.10 x 1.2, or half of that with the coupon.
+            "restated": "72.00" if has_tail else "144.00",
+            # 1,800 x 0.10 x 1.2
+            "streamer": "216.00",
+            # Shadow months count towards the annual tiers, so 900 calls are used: 100 x 0.10 + 50 x 0.05.
+            **dict.fromkeys(storefront.WAVES, "12.50"),
+        }
+        july = {customer: self.bills(customer, "2025-07")[-1] for customer in expected}
+        self.assertEqual({customer: bill["payable"] for customer, bill in july.items()}, expected)
+        statuses = [july[customer]["status"] for customer in storefront.WAVES]
+        self.assertEqual(statuses, ["issued", "issued" if has_tail else "shadow", "shadow"])
+
+        self.reckoner.run(f"bills print --customer reissued --bill {july['reissued']['number']} --out july.html")
+        page = (self.folder / "july.html").read_text()
+        for text in ["Groß KG" if has_tail else "Bäckerei Groß", "Neuweg 9", july["reissued"]["invoice_number"]]:
+            self.assertIn(text, page)
+
+    def check_invoice_numbers(self, lost_numbers):
+        """Every real bill with an amount has a number, and no series has a gap or a repetition."""
+        bills = self.storefront_bills()
+        for bill in bills:
+            needs_number = bill["status"] != "shadow" and bill["payable"] != "0.00"
+            self.assertEqual(bool(bill.get("invoice_number")), needs_number, bill["number"])
+        numbers = sorted([*invoice_numbers(bills), *lost_numbers])
+        for series, first in [("INV", 1), ("CN", 1), ("ST", 1), ("2025", 413)]:
+            found = [number for number in numbers if number.startswith(f"{series}-")]
+            self.assertEqual(found, [f"{series}-{first + at:04}" for at in range(len(found))])
+
+
 class Comparisons(unittest.TestCase):
     def test_an_answer_may_gain_keys_but_not_lose_or_change_them(self):
         recorded = {"a": [{"b": "1"}], "position": 1}
         self.assertEqual(list(differences(recorded, {"a": [{"b": "1", "c": 2}], "position": 2})), [])
         for found in [{"a": [{"b": "2"}]}, {"a": [{}]}, {"a": []}, {}]:
             self.assertEqual(len(list(differences(recorded, found))), 1, found)
+
+    def test_an_estimate_may_gain_a_zero_tax_but_not_lose_it(self):
+        without = {"status": "estimate", "lines": []}
+        untaxed = {"status": "estimate", "lines": [{"kind": "tax", "amount": "0"}]}
+        self.assertEqual([*differences(without, untaxed), *differences(untaxed, untaxed)], [])
+        self.assertEqual(len(list(differences(untaxed, without))), 1)
 
     def test_an_interface_may_grow_but_not_shrink_or_demand_more(self):
         released = {"command a", "command a --x", "command a requires --x"}
@@ -196,7 +374,6 @@ def load_tests(loader, tests, _pattern):
     releases = sorted(path.parent.name for path in RELEASES.glob("*/stored.tar.xz"))
     assert releases, "no fixtures were found"
     for name in releases:
-        tests.addTests(
-            loader.loadTestsFromTestCase(type(f"Release_{name}", (Release, unittest.TestCase), {"name": name}))
-        )
+        base = Release if name == "905223a6" else ReleaseWithStorefront
+        tests.addTests(loader.loadTestsFromTestCase(type(f"Release_{name}", (base, unittest.TestCase), {"name": name})))
     return tests

@@ -12,7 +12,7 @@ RUN apt-get update \
   && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 10001 reckoner && install -d -o reckoner -g reckoner /data
 COPY --from=build /out/bin/reckoner /usr/local/bin/reckoner
-COPY client/assets/OFL.txt /usr/share/doc/reckoner/LICENSE-NotoSans
+COPY client/render/assets/OFL.txt /usr/share/doc/reckoner/LICENSE-NotoSans
 USER reckoner
 WORKDIR /data
 VOLUME /data

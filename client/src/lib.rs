@@ -1,30 +1,33 @@
-//! The public contract (`proto`), a library over it, and the command line's verbs. Knows the domain (`reckoner-shard`),
-//! nothing of replication.
+//! The whole Rust client under one name: the calling library, the file readers, invoices and exports, and the command
+//! line. Each part is a crate of its own. A program that only calls the API needs only `reckoner-sdk`.
 
-pub mod backup;
-pub mod batch;
-pub mod cli;
-pub mod client;
-mod compare;
-mod convert;
-pub mod customers;
-pub mod db8d293;
-pub mod directory;
-pub mod effect;
-pub mod error;
-pub mod export;
-pub mod files;
-pub mod grpc;
+pub use reckoner_files::{backup, db8d293, effect};
+pub use reckoner_render::{export, invoice};
+pub use reckoner_sdk::{
+    batch, client, customers, directory, error, grpc, positions, proto, retry, routes, task, trust, wire,
+};
+
+/// The commands of the `reckoner` binary that call a cluster or work on files.
+pub mod cli {
+    pub use reckoner_cli::*;
+}
+
+/// Readers of documents, usage, price lists and exported bills.
+pub mod files {
+    pub use reckoner_files::{
+        bundle, clauses, columns, compare, customer_rows, documents, finding, import, input, mapping, rows, schema,
+        standard, table, tree, typed, usage, zones,
+    };
+    pub use reckoner_sdk::record_text as written;
+}
+
 #[doc(hidden)]
-pub mod intake;
-pub mod invoice;
-mod plans;
-pub mod positions;
-pub mod proto;
-mod replay;
-mod resolve;
-pub mod retry;
-pub mod routes;
-pub mod task;
-pub mod trust;
-pub mod wire;
+pub mod intake {
+    pub use reckoner_intake::*;
+    pub use reckoner_sdk::{ignored_columns, text_value};
+}
+
+/// Compiles the examples in the README as tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}

@@ -5,24 +5,24 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use reckoner_client::cli::Exit;
-use reckoner_client::cli::output::Out;
-use reckoner_client::client::Client;
-use reckoner_client::error::{Error, NO_CLUSTER};
-use reckoner_client::trust::credentials::Credentials;
-use reckoner_client::trust::secret::Secret;
+use reckoner_cli::Exit;
+use reckoner_cli::output::Out;
 use reckoner_raft::store::disk::Room;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::{Error, NO_CLUSTER};
+use reckoner_sdk::trust::credentials::Credentials;
+use reckoner_sdk::trust::secret::Secret;
 use serde::Serialize;
 use tonic_types::StatusExt as _;
 
-use crate::base::clock::{Clock as _, SystemClock};
-use crate::base::config::{Config, Flags};
-use crate::base::datadir::DataDir;
-use crate::base::internal::HelloRequest;
-use crate::base::internal::rpc::internal;
-use crate::base::net::CONNECTIONS_MAX;
-use crate::base::{memory, process, tls};
-use crate::peers::cluster_time::APART_MAX;
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::base::config::{Config, Flags};
+use reckoner_server::base::datadir::DataDir;
+use reckoner_server::base::internal::HelloRequest;
+use reckoner_server::base::internal::rpc::internal;
+use reckoner_server::base::net::CONNECTIONS_MAX;
+use reckoner_server::base::{memory, process, tls};
+use reckoner_server::peers::cluster_time::APART_MAX;
 
 /// Flushes that are timed; every acknowledgement waits for one.
 const FLUSHES: usize = 50;

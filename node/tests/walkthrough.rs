@@ -1,5 +1,5 @@
 //! The pages of docs/ against the binary: their sessions run as they stand, and their reference is complete. Links and
-//! names of source files need no binary, so `tests/it/docs.rs` checks them.
+//! names of source files need no binary, so `tests/tidy/it/docs.rs` checks them.
 
 #[path = "walkthrough/fields.rs"]
 mod fields;

@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use reckoner_model::customer::{injected_bugs, life};
+use reckoner_model::fold;
 use reckoner_tests::cluster_bugs::{self, ClusterBug, Layer};
 use reckoner_tests::crash::CrashPoint;
-use reckoner_tests::customer::{injected_bugs, life};
 use reckoner_tests::report::Plan;
 use reckoner_tests::soak_command::Soak;
-use reckoner_tests::{fold, groups, report, serve, simulation, soak_command, years};
+use reckoner_tests::{groups, report, serve, simulation, soak_command, years};
 use tracing_subscriber::EnvFilter;
 
 #[derive(Parser)]

@@ -97,7 +97,7 @@ mod tests {
     use reckoner_shard::placement::{SLOTS, SlotRange};
 
     use super::*;
-    use crate::machine::Store;
+    use reckoner_bills::machine::Store;
 
     #[test]
     fn a_stripped_snapshot_still_restores() {

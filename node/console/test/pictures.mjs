@@ -8,7 +8,7 @@ const SHOWN = [
   ...readdirSync("dist")
     .sort()
     .map((name) => `dist/${name}`),
-  "../../client/src/invoice/print.css",
+  "../../client/render/src/invoice/print.css",
 ];
 
 export const writesPictures = process.env.RECKONER_DOCS === "write";

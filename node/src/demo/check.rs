@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
 use ethnum::I256;
-use reckoner_client::files::documents::{Document, SourceDocument};
+use reckoner_files::documents::{Document, SourceDocument};
 use reckoner_shard::base::money::{RATE_SCALE, Rate, SCALE, parse_scaled, print_scaled};
 use reckoner_shard::base::wide::{Rounding, divide, power_of_ten};
 use reckoner_shard::billing::bill::{BillBody, LineKind};

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_client::client::Client;
-use reckoner_client::proto::{ListPayersRequest, PutInstrumentRequest, ReceiveRequest, UpdateProfileRequest};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{ListPayersRequest, PutInstrumentRequest, ReceiveRequest, UpdateProfileRequest};
 
 use super::town::{Customer, PaymentHabit, SELLER};
 

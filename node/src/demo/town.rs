@@ -1,7 +1,7 @@
 //! The customers of the demo's town: their documents, and what they use. All of it follows from their numbers, so every
 //! run shows the same town.
 
-use reckoner_client::proto::UsageRow;
+use reckoner_sdk::proto::UsageRow;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use serde_json::{Value, json};
 

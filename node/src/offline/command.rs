@@ -1,17 +1,17 @@
 //! `reckoner node ...`: work on the data directory of a node that does not run. Arguments in, table or JSON out; what
-//! is done lives in [`crate::offline::restore`] and [`crate::offline::recover`].
+//! is done lives in [`reckoner_server::offline::restore`] and [`reckoner_server::offline::recover`].
 
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use reckoner_client::backup::check::Backup;
-use reckoner_client::cli::backup::report_loss;
-use reckoner_client::cli::output::{Out, shell_word};
-use reckoner_client::cli::{Exit, Globals};
+use reckoner_cli::backup::report_loss;
+use reckoner_cli::output::{Out, shell_word};
+use reckoner_cli::{Exit, Globals};
+use reckoner_files::backup::check::Backup;
 
 use super::recover::{self, Report};
 use super::restore::restore;
-use crate::base::config::LISTEN;
+use reckoner_server::base::config::LISTEN;
 
 /// `node ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -88,10 +88,10 @@ fn fields_are_those_of_the_schemas() {
 fn every_reason_is_listed() {
     let refusals = (0..=u8::MAX).filter_map(Reason::from_number).map(Reason::code);
     let sources = [
-        "node/src/base/error.rs",
-        "client/src/error.rs",
-        "client/src/cli/metering/problems.rs",
-        "node/src/http/problem.rs",
+        "node/server/src/base/error.rs",
+        "client/sdk/src/error.rs",
+        "client/cli/src/metering/problems.rs",
+        "node/server/src/http/problem.rs",
     ];
     let errors = sources.into_iter().flat_map(quoted_words).filter(|word| *word == word.to_uppercase());
     check_listed("docs/reference/refusals.md", refusals.chain(errors));
@@ -113,6 +113,6 @@ fn every_setting_is_listed_with_its_default() {
 #[test]
 fn every_metric_is_listed() {
     // A healthy node does not show every metric, so the names come from the source.
-    let words = ["node/src/api/admin/metrics.rs", "node/src/base/counts.rs"].into_iter().flat_map(quoted_words);
+    let words = ["node/server/src/api/admin/metrics.rs", "node/server/src/base/counts.rs"].into_iter().flat_map(quoted_words);
     check_listed("docs/operate/metrics.md", words.filter(|word| word.starts_with("reckoner_")));
 }

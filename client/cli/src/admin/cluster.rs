@@ -1,0 +1,136 @@
+//! `cluster ...`: how the cluster is. What changes it is in [`super::nodes`] and [`super::shards`].
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::backup::{self, BackupArguments};
+use super::nodes::{self, LeadersCommand, NodeRow, NodesCommand, node_row, node_table};
+use super::shards::{self, ShardRow, ShardsCommand, shard_row, shard_table};
+use crate::migration::describe;
+use crate::output::Out;
+use crate::{Exit, Globals};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+
+/// Replicas of a shard where there are nodes enough.
+const REPLICAS_MAX: usize = 3;
+
+/// Between two looks at a cluster that is waited for.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// `cluster ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum ClusterCommand {
+    /// Show the health of nodes and shards. Exits with 3 if the cluster is degraded, or 4 if it is unavailable
+    Status {
+        /// Wait up to --timeout seconds until this many nodes respond and all replicas are on their assigned nodes
+        #[arg(long, value_name = "NODES")]
+        wait: Option<usize>,
+    },
+    /// Initialize a new cluster on the first node listed in --endpoint. That node must have been started with --join.
+    /// The other nodes then join automatically
+    Init {
+        /// Number of shards, from 1 to 256. Defaults to the node's `shards` setting, which is 8 unless you changed it
+        #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "N")]
+        shards: u32,
+    },
+    /// List, drain, remove and replace nodes
+    #[command(subcommand, alias = "node")]
+    Nodes(NodesCommand),
+    /// List, scale, split, merge and check shards, and move customer partitions (slots) between shards
+    #[command(subcommand, alias = "shard")]
+    Shards(ShardsCommand),
+    /// Balance shard leadership across nodes
+    #[command(subcommand, alias = "leader")]
+    Leaders(LeadersCommand),
+    /// Back up the whole cluster, including bills, to a directory. Restore it as a new cluster with 'node restore'
+    Backup(BackupArguments),
+    /// Print the version, settings, catalogues, token permissions and webhook types as JSON, for use with 'parity'. The
+    /// output contains no secrets and no customers
+    Describe,
+}
+
+/// Runs `cluster ...`.
+pub async fn run(command: ClusterCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    match command {
+        ClusterCommand::Status { wait } => status(wait, globals, out).await,
+        ClusterCommand::Init { shards } => nodes::init(shards, globals, out).await,
+        ClusterCommand::Nodes(command) => nodes::run(command, globals, out).await,
+        ClusterCommand::Shards(command) => shards::run(command, globals, out).await,
+        ClusterCommand::Leaders(LeadersCommand::Balance(mode)) => nodes::balance(&mode, globals, out).await,
+        ClusterCommand::Backup(arguments) => backup::run(arguments, globals, out).await,
+        ClusterCommand::Describe => describe::run(globals, out).await,
+    }
+}
+
+#[derive(Serialize)]
+struct Status {
+    health: String,
+    reasons: Vec<String>,
+    map_epoch: u64,
+    answered_by: u64,
+    nodes: Vec<NodeRow>,
+    shards: Vec<ShardRow>,
+    slots_to_move: u32,
+    slots_moving: u32,
+}
+
+async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    // Who waits for nodes also waits for the first of them.
+    let client = if wait.is_some() { globals.client()? } else { globals.connect().await? };
+    let deadline = Instant::now() + Duration::from_secs(globals.timeout);
+    let mut reply = client.status().await?;
+    while !wait.is_none_or(|nodes| is_stable(&reply, nodes)) && Instant::now() < deadline {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+        reply = client.status().await?;
+    }
+    if let Some(nodes) = wait.filter(|nodes| !is_stable(&reply, *nodes)) {
+        out.warn(&format!(
+            "timed out after {} s waiting for {nodes} nodes to respond and for all replicas to reach their assigned \
+             nodes",
+            globals.timeout
+        ));
+    }
+    let exit = match reply.health.as_str() {
+        "healthy" => Exit::Ok,
+        "unavailable" => Exit::Unavailable,
+        _ => Exit::Degraded,
+    };
+    let status = rows(reply);
+    if out.is_json() {
+        out.json(&status);
+        return Ok(exit);
+    }
+    node_table(status.nodes, out);
+    out.line("");
+    shard_table(status.shards, out);
+    out.say(&format!("{}, as reported by node {}", status.health, status.answered_by));
+    for reason in &status.reasons {
+        out.warn(reason);
+    }
+    Ok(exit)
+}
+
+/// Whether so many nodes are there, all answer, and as many of them as can hold a replica of every shard.
+fn is_stable(reply: &proto::StatusReply, nodes: usize) -> bool {
+    let in_place = |shard: &proto::ShardStatus| !shard.moving && shard.replicas.len() >= nodes.min(REPLICAS_MAX);
+    reply.complete && reply.nodes.len() >= nodes && reply.shards.iter().all(in_place)
+}
+
+fn rows(reply: proto::StatusReply) -> Status {
+    let nodes = reply.nodes.into_iter().map(node_row);
+    let shards = reply.shards.into_iter().map(shard_row);
+    Status {
+        health: reply.health,
+        reasons: reply.reasons,
+        map_epoch: reply.map_epoch,
+        answered_by: reply.node,
+        nodes: nodes.collect(),
+        shards: shards.collect(),
+        slots_to_move: reply.slots_to_move,
+        slots_moving: reply.slots_moving,
+    }
+}

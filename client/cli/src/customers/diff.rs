@@ -1,0 +1,228 @@
+//! `diff`: what applying files would change in the cluster, field by field. Nothing is applied.
+
+use std::collections::BTreeSet;
+
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::account::excerpt::nobody_to_change;
+use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::contract::document::ContractDocument;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::counterparts::{complete, found};
+use super::documents::Files;
+use super::partition_drift::{Drift, drop_superseded};
+use crate::output::Out;
+use crate::{Exit, Globals};
+use reckoner_files::compare::{Change, changes};
+use reckoner_files::documents::{Document, Folder, SourceDocument, expand, read_folder};
+use reckoner_files::effect::with_grants;
+use reckoner_files::partition;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+
+/// What `diff -o json` prints.
+#[derive(Serialize)]
+struct DiffReport {
+    differs: bool,
+    documents: Vec<Row>,
+}
+
+/// One document of the files against the cluster.
+#[derive(Serialize)]
+struct Row {
+    kind: &'static str,
+    name: String,
+    file: String,
+    state: State,
+    /// What of the cluster it was compared with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    against: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    changes: Vec<Change>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Same,
+    Differs,
+    /// The cluster has no version that begins with its cycle.
+    NewVersion,
+    New,
+}
+
+/// What the cluster has of a document.
+struct CurrentDocument {
+    against: String,
+    value: Value,
+    /// It is the version that the file states, not one before it.
+    own: bool,
+}
+
+/// Runs `diff`. Exit 2 where something differs.
+pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let Folder { mut documents, partition, findings } = read_folder(&expand(&files.files)?)?;
+    out.findings(&findings);
+    if findings.iter().any(|finding| finding.is_error()) {
+        return Err(Error::invalid("the files have errors; fix the errors above first"));
+    }
+    let client = globals.connect().await?;
+    if partition.is_some() {
+        drop_superseded(&mut documents);
+    }
+    complete(&mut documents, &findings, &client, out).await?;
+    let mut rows = Vec::with_capacity(documents.len());
+    for placed in &documents {
+        rows.push(row(placed, &documents, &client).await?);
+    }
+    if let Some(own) = partition {
+        let changes = Drift::of(&own, &client).await?.with_imports(&own, &client).await?.changes();
+        let state = if changes.is_empty() { State::Same } else { State::Differs };
+        rows.push(Row { kind: partition::KIND, name: own.name, file: own.file, state, against: None, changes });
+    }
+    let differs = rows.iter().any(|row| row.state != State::Same);
+    let exit = if differs { Exit::Differences } else { Exit::Ok };
+    if out.is_json() {
+        out.json(&DiffReport { differs, documents: rows });
+        return Ok(exit);
+    }
+    for row in &rows {
+        let against = row.against.as_ref().map_or_else(String::new, |against| format!(" ({against})"));
+        let state = match row.state {
+            State::Same => "same as in the cluster".to_owned(),
+            State::Differs => format!("{} fields differ", row.changes.len()),
+            State::NewVersion => {
+                format!("a new version, {} fields differ from the previous version", row.changes.len())
+            }
+            State::New => "not in the cluster".to_owned(),
+        };
+        out.line(&format!("{} {}: {state}{against}", row.kind, row.name));
+        for change in &row.changes {
+            out.line(&format!("  {change}"));
+        }
+    }
+    if differs {
+        out.next("run 'reckoner apply' with the same files");
+    }
+    Ok(exit)
+}
+
+/// What a document speaks of in the cluster's hierarchy: a partial one only of its own accounts.
+fn spoken_of(document: &HierarchyDocument, known: &[u8]) -> Vec<u8> {
+    let Some(mut whole) = HierarchyDocument::from_json(known).ok().filter(|_| document.partial) else {
+        return known.to_vec();
+    };
+    let named: BTreeSet<_> = document.accounts.iter().map(|row| &row.id).collect();
+    whole.accounts.retain(|row| named.contains(&row.id));
+    Hierarchy::create(&whole).document(None).canonical()
+}
+
+/// A document in the cluster's form: without defaults, and with the fields that it keeps by omitting them.
+fn as_stored(document: &HierarchyDocument, known: Option<&[u8]>) -> HierarchyDocument {
+    let mut own = Hierarchy::create(document).document(None);
+    if let Some(known) = known.and_then(|json| HierarchyDocument::from_json(json).ok()) {
+        own.wave = if document.wave.is_none() { known.wave } else { own.wave };
+        own.cycles.live_from = own.cycles.live_from.or(known.cycles.live_from);
+    }
+    own
+}
+
+/// Refuses a partial document as `apply` would. Where the files have its whole hierarchy too, that may come first.
+fn check_partial(document: &HierarchyDocument, known: Option<&[u8]>, all: &[SourceDocument]) -> Result<(), Refusal> {
+    let is_whole = |other: &SourceDocument| matches!(&other.document, Document::Hierarchy(own) if own.root == document.root && !own.partial);
+    if !document.partial || all.iter().any(is_whole) {
+        return Ok(());
+    }
+    let known = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?);
+    known.map_or(Ok(()), |known| Hierarchy::create(&known).excerpt(document).map(drop))
+}
+
+/// Whether the cluster already has a document.
+pub(super) async fn is_applied(
+    placed: &SourceDocument,
+    all: &[SourceDocument],
+    client: &Client,
+) -> Result<bool, Error> {
+    Ok(row(placed, all, client).await?.state == State::Same)
+}
+
+async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -> Result<Row, Error> {
+    let (known, own) = match &placed.document {
+        Document::Catalogue(document) => {
+            let known = catalogue(client, document.name.as_str(), document.effective).await?;
+            (known, serde_json::to_value(document))
+        }
+        Document::Hierarchy(document) => {
+            let reply = found(client.documents(&document.root, None).await)?;
+            let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
+            check_partial(document, known.as_deref(), all)?;
+            let own = as_stored(document, known.as_deref());
+            (
+                known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?,
+                serde_json::to_value(own),
+            )
+        }
+        Document::Contract(document) => {
+            let reply = found(client.documents(&document.root, None).await)?;
+            let versions = reply.map(|reply| reply.contracts).unwrap_or_default();
+            let known = contract(&versions, document.effective)?;
+            let stored =
+                known.as_ref().and_then(|own| ContractDocument::from_json(own.value.to_string().as_bytes()).ok());
+            (known, serde_json::to_value(with_grants(ContractDocument::clone(document), stored.as_ref())?))
+        }
+        Document::Shared(document) => (None, serde_json::to_value(document)),
+        Document::Plan(document) => (None, serde_json::to_value(document)),
+    };
+    let own = own.expect("a document of strings is always JSON");
+    let (state, against, changes) = match known {
+        None => (State::New, None, Vec::new()),
+        Some(known) => {
+            let changes = changes(&known.value, &own);
+            let state = match (known.own, changes.is_empty()) {
+                (true, true) => State::Same,
+                (true, false) => State::Differs,
+                (false, _) => State::NewVersion,
+            };
+            (state, Some(known.against), changes)
+        }
+    };
+    let (kind, name) = (placed.document.kind(), placed.document.name().to_owned());
+    Ok(Row { kind, name, file: placed.source.name.clone(), state, against, changes })
+}
+
+fn known_json(json: &[u8], against: String, own: bool) -> Result<CurrentDocument, Error> {
+    let value = serde_json::from_slice(json);
+    let value =
+        value.map_err(|error| Error::invalid(format!("cannot read the document returned by the cluster: {error}")))?;
+    Ok(CurrentDocument { against, value, own })
+}
+
+/// The newest version that begins with the cycle, else the newest that begins before it.
+fn nearest<V>(versions: Vec<(CycleId, u32, V)>, effective: CycleId) -> Option<(CycleId, u32, V)> {
+    versions.into_iter().filter(|(from, ..)| *from <= effective).max_by_key(|(from, number, _)| (*from, *number))
+}
+
+async fn catalogue(client: &Client, name: &str, effective: CycleId) -> Result<Option<CurrentDocument>, Error> {
+    let reply = client.list_catalogues(Some(name)).await?;
+    let versions = reply.versions.iter().filter_map(|row| {
+        let version = row.version.as_ref()?;
+        Some((row.effective.parse().ok()?, version.version, ()))
+    });
+    let Some((from, number, ())) = nearest(versions.collect(), effective) else { return Ok(None) };
+    let reply = client.show_catalogue(name, Some(number)).await?;
+    known_json(&reply.json, format!("version {number}, effective {from}"), from == effective).map(Some)
+}
+
+fn contract(versions: &[proto::ContractText], effective: CycleId) -> Result<Option<CurrentDocument>, Error> {
+    let versions = versions.iter().filter_map(|row| {
+        let version = row.version.as_ref()?;
+        // A version that only changes plans governs from a later cycle than its document says.
+        Some((ContractDocument::from_json(&row.json).ok()?.effective, version.version, row))
+    });
+    let Some((from, number, row)) = nearest(versions.collect(), effective) else { return Ok(None) };
+    known_json(&row.json, format!("version {number}, effective {from}"), from == effective).map(Some)
+}

@@ -1,0 +1,252 @@
+//! `validate` and `apply`: documents in files, checked here and applied as a job of the cluster.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::counterparts;
+use crate::Exit;
+use crate::Globals;
+use crate::output::{Out, count, shell_word};
+use reckoner_files::documents::{
+    Document, Folder, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_folder, stray_contracts,
+};
+use reckoner_files::partition;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::source::finding::{Finding, FindingRow};
+
+/// How long one question for a job's progress may wait at the server.
+const JOB_WAIT: Duration = Duration::from_secs(1);
+
+/// Files of documents.
+#[derive(Args, Clone, Debug)]
+pub struct Files {
+    /// YAML files to read. Pass a directory to read all its *.yaml and *.yml files, or `-` to read standard input
+    #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
+    pub files: Vec<PathBuf>,
+}
+
+/// What `validate -o json` prints.
+#[derive(Serialize)]
+struct ValidateReport {
+    valid: bool,
+    documents: Vec<DocumentRow>,
+    findings: Vec<FindingRow>,
+}
+
+#[derive(Serialize)]
+struct DocumentRow {
+    kind: &'static str,
+    name: String,
+    file: String,
+}
+
+impl DocumentRow {
+    fn of(placed: &SourceDocument) -> DocumentRow {
+        let (kind, name) = (placed.document.kind(), placed.document.name().to_owned());
+        DocumentRow { kind, name, file: placed.source.name.clone() }
+    }
+}
+
+/// `validate`: exit 1 where something would be refused.
+pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
+    let Folder { documents, partition, mut findings } = read_folder(&expand(&files.files)?)?;
+    let errors = findings.iter().filter(|finding| finding.is_error()).count();
+    if errors == 0 {
+        findings.extend(stray_contracts(&documents));
+        findings.extend(hints(&documents));
+    }
+    for alone in documents.iter().filter(|placed| placed.document.part_of().is_some()) {
+        out.warn(&format!(
+            "{} was only partly validated; include its catalogue in the files to validate it fully",
+            alone.document.title()
+        ));
+    }
+    let documents = documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans));
+    let partition = partition.map(|own| DocumentRow { kind: partition::KIND, name: own.name, file: own.file });
+    let documents: Vec<DocumentRow> = documents.map(DocumentRow::of).chain(partition).collect();
+    if out.is_json() {
+        out.json(&ValidateReport {
+            valid: errors == 0,
+            documents,
+            findings: findings.iter().map(Finding::row).collect(),
+        });
+    } else {
+        out.findings(&findings);
+        let rows = documents.iter().map(|row| vec![row.kind.to_owned(), row.name.clone(), row.file.clone()]);
+        if !documents.is_empty() {
+            out.table(&["kind", "name", "file"], &[], rows.collect());
+        }
+    }
+    if errors > 0 {
+        out.say(&format!("{} found; these files cannot be applied", count(errors, "error")));
+        return Ok(Exit::Failed);
+    }
+    out.next(&format!("reckoner apply -f {}", words(&files.files)));
+    Ok(Exit::Ok)
+}
+
+/// What `apply -o json` prints.
+#[derive(Serialize)]
+pub(super) struct ApplyReport {
+    job: String,
+    state: String,
+    steps: Vec<StepRow>,
+}
+
+#[derive(Serialize)]
+struct StepRow {
+    step: String,
+    state: String,
+    detail: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+}
+
+/// `apply`: checks here first, then applies catalogues, hierarchies, contracts in this order, and waits for the job.
+pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    apply_documents(read_valid(files, out)?, globals, out).await
+}
+
+/// Reads the files that are to be applied, and shows their findings.
+pub(super) fn read_valid(files: &Files, out: &Out) -> Result<Folder, Error> {
+    let folder = read_folder(&expand(&files.files)?)?;
+    out.findings(&folder.findings);
+    match folder.findings.iter().filter(|finding| finding.is_error()).count() {
+        0 => Ok(folder),
+        errors => Err(Error::invalid(format!("{} in the files above; nothing was applied", count(errors, "error")))),
+    }
+}
+
+/// A document may refer to those of a lower rank.
+pub(super) fn rank_of(document: &Document) -> u8 {
+    match document {
+        Document::Catalogue(_) | Document::Plan(_) | Document::Shared(_) => 0,
+        Document::Hierarchy(_) => 1,
+        Document::Contract(_) => 2,
+    }
+}
+
+pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let Folder { mut documents, findings, .. } = folder;
+    counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
+    documents.sort_by_key(|placed| rank_of(&placed.document));
+    let applied = submit(&documents, globals).await?;
+    applied.show(out);
+    Ok(applied.ended(globals, out))
+}
+
+/// Applies checked documents and waits until they are: as one job, or where they are many as one after the other, until
+/// one is not done.
+pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> Result<ApplyReport, Error> {
+    let client = globals.connect().await?;
+    let mut all: Option<ApplyReport> = None;
+    for some in documents.chunks(JOB_DOCUMENTS_MAX) {
+        let ApplyReport { job, state, steps } = submit_job(some, &client, globals).await?;
+        let earlier = all.map_or_else(Vec::new, |all: ApplyReport| all.steps);
+        let is_done = state == "done";
+        all = Some(ApplyReport { job, state, steps: earlier.into_iter().chain(steps).collect() });
+        if !is_done {
+            break;
+        }
+    }
+    all.ok_or_else(|| Error::invalid("the files contain no documents; nothing was applied"))
+}
+
+async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
+    let job = uuid::Uuid::now_v7().to_string();
+    let wire = documents.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
+    let job = client.apply(&job, wire).await?.job;
+    let reply = wait(client, &job, Duration::from_secs(globals.timeout)).await?;
+    Ok(ApplyReport::new(job, &reply, documents))
+}
+
+/// Waits for a job's end, or as long as is said: how far it is by then.
+pub(crate) async fn wait(client: &Client, job: &str, patience: Duration) -> Result<proto::JobReply, Error> {
+    let deadline = Instant::now() + patience;
+    loop {
+        let reply = client.job(job, JOB_WAIT).await?;
+        if reply.state != "running" || Instant::now() >= deadline {
+            return Ok(reply);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+impl ApplyReport {
+    fn new(job: String, reply: &proto::JobReply, documents: &[SourceDocument]) -> ApplyReport {
+        let steps = reply.steps.iter().map(|step| StepRow {
+            step: step.name.clone(),
+            state: step.state.clone(),
+            detail: step.refusal.as_ref().map_or_else(|| step.detail.clone(), |refusal| refusal.detail.clone()),
+            reason: step.refusal.as_ref().map(|refusal| refusal.reason.clone()),
+            shard: step.shard,
+            file: step.document.and_then(|at| documents.get(at as usize)).map(|placed| placed.source.name.clone()),
+        });
+        ApplyReport { job, state: reply.state.clone(), steps: steps.collect() }
+    }
+
+    fn show(&self, out: &Out) {
+        if out.is_json() {
+            return out.json(self);
+        }
+        self.table(out);
+    }
+
+    /// The steps for people.
+    pub(crate) fn table(&self, out: &Out) {
+        let rows = self.steps.iter().map(|row| {
+            let why = match &row.reason {
+                Some(reason) => format!("{reason}: {}", row.detail),
+                None => row.detail.clone(),
+            };
+            vec![row.step.clone(), row.state.clone(), why]
+        });
+        // Each shard has a step of its own, and they usually say the same.
+        let mut rows: Vec<Vec<String>> = rows.collect();
+        rows.dedup();
+        out.table(&["step", "state", "detail"], &[], rows);
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.state == "done"
+    }
+
+    /// How it ended, and what to do next.
+    pub(crate) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
+        match self.state.as_str() {
+            "done" => {
+                out.next("reckoner usage push -f usage.jsonl\n      or, to list the customers: reckoner accounts list");
+                Exit::Ok
+            }
+            "running" => {
+                out.say(&format!(
+                    "the job did not finish within {} s; its remaining steps continue in the background",
+                    globals.timeout
+                ));
+                Exit::Unavailable
+            }
+            _ => {
+                out.next(
+                    "fix the rejected documents and apply the files again; the documents that were already applied are \
+                     not affected",
+                );
+                Exit::Failed
+            }
+        }
+    }
+}
+
+/// Paths as they were given, for a hint.
+fn words(paths: &[PathBuf]) -> String {
+    paths.iter().map(|path| shell_word(path.display())).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,205 @@
+//! `subscriptions`: customers take plans, switch, pause and cancel them, and are told beforehand what that costs.
+
+use clap::{Args, Subcommand};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::contract::document::ContractDocument;
+use serde_json::{Value, json};
+
+use crate::output::Out;
+use crate::{Exit, Globals};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{SubscriptionPhase, SubscriptionReply, SubscriptionRequest};
+
+/// The verbs of `subscriptions`.
+#[derive(Subcommand, Clone, Debug)]
+pub enum SubscriptionsCommand {
+    /// List a customer's subscriptions, with the plan, seats and status of each period
+    List {
+        /// Customer ID, which is the ID of the customer's root account
+        #[arg(long, value_name = "ACCOUNT")]
+        customer: AccountId,
+        /// Print the subscriptions in the customer's newest contract version as YAML that you can copy into a contract
+        /// file
+        #[arg(long)]
+        yaml: bool,
+    },
+    /// Subscribe a customer to a plan
+    Start {
+        /// Name of the plan
+        plan: String,
+        #[command(flatten)]
+        common: Common,
+        /// Number of seats. Defaults to 1
+        #[arg(long, value_name = "NUMBER")]
+        seats: Option<String>,
+        /// Subscribe only this account instead of the whole customer
+        #[arg(long, value_name = "ACCOUNT")]
+        account: Option<String>,
+        /// Date on which the free trial ends and charging starts. Overrides the plan's trial period
+        #[arg(long, value_name = "DAY")]
+        trial_until: Option<String>,
+        /// Issue a separate bill for one-time fees and prepaid fees on the day they are due
+        #[arg(long)]
+        at_once: bool,
+    },
+    /// Change a subscription's plan or number of seats
+    Change {
+        /// Name of the new plan
+        #[arg(required_unless_present = "seats")]
+        plan: Option<String>,
+        #[command(flatten)]
+        common: Common,
+        /// New number of seats
+        #[arg(long, value_name = "NUMBER")]
+        seats: Option<String>,
+        /// How to prorate the change. `time` charges each plan for the days it was active. `difference` charges the
+        /// whole period at the new plan's price. `full` starts a new period, with no credit for the old plan. `next`
+        /// delays the change until the next period. Defaults to `time` for an upgrade and `next` for a downgrade
+        #[arg(long, value_name = "HOW", value_parser = ["time", "difference", "full", "next"])]
+        settle: Option<String>,
+    },
+    /// Pause a subscription. The customer receives a proration credit for the rest of the prepaid period
+    Pause(Common),
+    /// Resume a paused subscription
+    Resume(Common),
+    /// Cancel a subscription after the plan's notice period
+    Cancel {
+        #[command(flatten)]
+        common: Common,
+        /// When to end the subscription. With `time`, it ends as soon as the plan's notice period is over. With `next`
+        /// (the default), it also runs for the rest of the billing period that is in progress at that point
+        #[arg(long, value_name = "HOW", value_parser = ["time", "next"])]
+        settle: Option<String>,
+    },
+    /// Withdraw a cancellation that has not taken effect
+    Reinstate(Common),
+    /// End a subscription on a given day, ignoring the plan's notice period. The customer receives a proration credit
+    /// for the unused time
+    End(Common),
+}
+
+/// What every change says.
+#[derive(Args, Clone, Debug)]
+pub struct Common {
+    /// Customer ID, which is the ID of the customer's root account
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: AccountId,
+    /// ID of the subscription, if the customer has several
+    #[arg(long, default_value = "main")]
+    pub id: String,
+    /// Date on which the change takes effect, in the customer's time zone, such as 2026-09-11. Defaults to today
+    #[arg(long, value_name = "DAY")]
+    pub from: Option<String>,
+    /// Preview the cost without changing the subscription
+    #[arg(long = "plan", id = "dry_run", visible_alias = "dry-run")]
+    pub dry_run: bool,
+    /// Make the change only if it costs exactly this amount, such as the amount that --plan showed
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
+    pub expect: Option<String>,
+    /// Charge the amount due to the payer's card first, and make the change only if the payment succeeds
+    #[arg(long)]
+    pub after_payment: bool,
+}
+
+/// Runs a verb of `subscriptions`.
+pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    use SubscriptionsCommand::{Cancel, Change, End, List, Pause, Reinstate, Resume, Start};
+    let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
+    let plain = SubscriptionRequest::default();
+    let (action, common, own) = match command {
+        List { customer, yaml: true } => return as_written(&client, &customer, out).await,
+        List { customer, yaml: false } => return list(&client, &customer, out).await,
+        Start { plan, common, seats, account, trial_until, at_once } => {
+            let (seats, account, trial_until) = (text(seats), text(account), text(trial_until));
+            ("start", common, SubscriptionRequest { plan, seats, account, trial_until, at_once, ..plain })
+        }
+        Change { plan, common, seats, settle } => (
+            "change",
+            common,
+            SubscriptionRequest { plan: text(plan), seats: text(seats), settle: text(settle), ..plain },
+        ),
+        Pause(common) => ("pause", common, plain),
+        Resume(common) => ("resume", common, plain),
+        Cancel { common, settle } => ("cancel", common, SubscriptionRequest { settle: text(settle), ..plain }),
+        Reinstate(common) => ("reinstate", common, plain),
+        End(common) => ("end", common, plain),
+    };
+    let Common { customer, id, from, dry_run, expect, after_payment } = common;
+    let (action, from, expect) = (action.to_owned(), text(from), text(expect));
+    let request =
+        SubscriptionRequest { customer: customer.to_string(), id, action, from, expect, dry_run, after_payment, ..own };
+    show(&client.change_subscription(&customer, request).await?, out);
+    Ok(Exit::Ok)
+}
+
+fn show(reply: &SubscriptionReply, out: &Out) {
+    let SubscriptionReply {
+        verdict,
+        effective,
+        due,
+        currency,
+        cycle,
+        estimate_before,
+        estimate_after,
+        phases,
+        warnings,
+    } = reply;
+    warnings.iter().for_each(|warning| out.warn(warning));
+    if out.is_json() {
+        return out.json(&json!({
+            "verdict": verdict, "effective": effective, "due": due, "currency": currency, "cycle": cycle,
+            "estimate_before": estimate_before, "estimate_after": estimate_after, "phases": rows(phases),
+        }));
+    }
+    table(phases, out);
+    if verdict == "same" {
+        return out.line("the subscription is already in that state; nothing was changed");
+    }
+    let verdict = if verdict == "waiting" { "awaiting payment, then effective" } else { verdict };
+    out.line(&format!("{verdict} from {effective} on, due {due} {currency}"));
+    out.line(&format!("estimate of {cycle}: {estimate_before} before, {estimate_after} after"));
+    if verdict == "planned" {
+        out.next(&format!("to make the change, run the same command with --expect {due} instead of --plan"));
+    }
+}
+
+async fn list(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, Error> {
+    let phases = client.subscriptions(customer).await?;
+    match (out.is_json(), phases.is_empty()) {
+        (true, _) => out.json(&json!({ "customer": customer, "phases": rows(&phases) })),
+        (false, true) => out.say(&format!("{customer} has no subscriptions")),
+        (false, false) => table(&phases, out),
+    }
+    Ok(Exit::Ok)
+}
+
+/// Each subscription is one line of JSON, which YAML reads too.
+async fn as_written(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, Error> {
+    let contract = client.documents(customer, None).await?.contracts.pop();
+    let contract = contract.map(|own| ContractDocument::from_json(&own.json)).transpose();
+    let contract = contract
+        .map_err(|error| Error::invalid(format!("cannot read the contract returned by the cluster: {error}")))?;
+    out.line("subscriptions:");
+    for own in contract.iter().flat_map(|own| &own.subscriptions) {
+        let text = serde_json::to_string(own).expect("a document of strings is always JSON");
+        out.line(&format!("  - {}", text.replace("T00:00:00Z\"", "\"")));
+    }
+    Ok(Exit::Ok)
+}
+
+const HEADER: [&str; 8] = ["id", "account", "plan", "version", "seats", "status", "from", "to"];
+
+fn cells(phase: &SubscriptionPhase) -> Vec<String> {
+    let SubscriptionPhase { id, account, plan, version, seats, status, from, to } = phase.clone();
+    vec![id, account, plan, version, seats, status, from, to]
+}
+
+fn table(phases: &[SubscriptionPhase], out: &Out) {
+    out.table(&HEADER, &[4], phases.iter().map(cells).collect());
+}
+
+fn rows(phases: &[SubscriptionPhase]) -> Vec<Value> {
+    let row = |phase| HEADER.into_iter().zip(cells(phase)).filter(|(_, cell)| !cell.is_empty()).collect();
+    phases.iter().map(row).collect()
+}

@@ -1,0 +1,115 @@
+//! Reads the records of a usage file as a cluster would count them, without sending any.
+
+use reckoner_shard::base::id::MeterId;
+use reckoner_shard::base::money::Quantity;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::usage::record::UsageRecord;
+use tokio::time::Instant;
+
+use super::problems::{Problems, UNREADABLE};
+use reckoner_files::usage::{Row, UsageReader};
+use reckoner_intake::calendars::Calendars;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::RecordTexts;
+use reckoner_sdk::text_value::MaybeText;
+
+/// Rows whose accounts are looked up together.
+pub(super) const WINDOW: usize = 8_192;
+
+/// How a record would be counted.
+pub(super) struct Assignment {
+    pub meter: MeterId,
+    /// After the meter's rounding.
+    pub quantity: Quantity,
+    pub cycle: CycleId,
+    pub is_unpriced: bool,
+}
+
+/// The valid records of a file. Invalid lines are collected in `problems`.
+pub(super) struct CheckedRecords<'c> {
+    client: &'c Client,
+    pub reader: UsageReader,
+    calendars: Calendars,
+    since: Instant,
+    pub problems: Problems,
+    /// Why the file could not be read to its end.
+    pub stopped: Option<Error>,
+}
+
+impl<'c> CheckedRecords<'c> {
+    pub fn new(client: &'c Client, reader: UsageReader, problems: Problems) -> CheckedRecords<'c> {
+        CheckedRecords {
+            client,
+            reader,
+            calendars: Calendars::default(),
+            since: Instant::now(),
+            problems,
+            stopped: None,
+        }
+    }
+
+    /// The records among the next `rows` rows, with their lines. `None` at the end of the file.
+    pub async fn next(&mut self, rows: usize) -> Result<Option<Vec<(u64, UsageRecord)>>, Error> {
+        let parse = |written: RecordTexts<'_>| {
+            let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
+            Ok((row.record.days, row.map(|view| view.to_record())))
+        };
+        let (mut window, mut count) = (Vec::new(), 0);
+        while count < rows {
+            match self.reader.read(parse) {
+                Some(Ok(Row { line, record: Ok((days, row)) })) => window.push((line, days, row)),
+                Some(Ok(Row { line, record: Err(why) })) => self.problems.add(line, UNREADABLE, &why),
+                Some(Err(error)) => self.stopped = Some(error),
+                None => break,
+            }
+            count += 1;
+        }
+        let accounts = window.iter().map(|(.., row)| &row.record.account);
+        self.calendars.load(self.client, accounts, self.since, &|_| true).await?;
+
+        let mut records = Vec::with_capacity(window.len());
+        for (line, days, MaybeText { mut record, unless_unique }) in window {
+            let mut refusal = self.calendars.place_record(&mut record, days).and(record.check()).err();
+            if let (None, Some(own)) = (&refusal, unless_unique) {
+                refusal = self.client.text_refusal(&record, own, self.since).await?;
+            }
+            match refusal {
+                Some(refusal) => self.problems.add(line, &refusal.reason.code(), &refusal.detail),
+                None => records.push((line, record)),
+            }
+        }
+        Ok((count > 0).then_some(records))
+    }
+
+    /// The checks that need the record's customer and catalogue.
+    pub async fn assign(&self, record: &UsageRecord) -> Result<Result<Assignment, Refusal>, Error> {
+        let members = self.client.members(&record.account, record.start, self.since).await?;
+        let Some(hash) = members.iter().find(|member| member.holds(record.start)).and_then(|member| member.catalogue)
+        else {
+            let detail = format!("account '{}' has no customer at that time; create the account first", record.account);
+            return Ok(Err(Refusal::new(Reason::UnknownAccount, detail)));
+        };
+        let (catalogue, series) = (self.client.catalogue(&hash).await?, record.series());
+        let UsageRecord { service, usage_type, operation, region, .. } = record;
+        let index = match catalogue.meter_of(service, usage_type, operation, region, &series.attributes) {
+            Ok(index) => index,
+            Err(error) => {
+                let has_meter = catalogue.meter_of::<&str, &str>(service, usage_type, operation, region, &[]).is_ok();
+                let reason = if has_meter { Reason::UnknownAttribute } else { Reason::UnknownMeter };
+                return Ok(Err(Refusal::new(
+                    reason,
+                    format!("service '{service}', usage type '{usage_type}': {error}"),
+                )));
+            }
+        };
+        let (meter, mut values) = (catalogue.meter(index), record.values());
+        Ok(values.fit(meter.scale, meter.round).map(|_| Assignment {
+            meter: meter.id.clone(),
+            quantity: values.quantity,
+            cycle: self.calendars.at(&record.account, record.start).cycle_at(record.start),
+            is_unpriced: catalogue.lacks_price(index, &series.dimensions),
+        }))
+    }
+}

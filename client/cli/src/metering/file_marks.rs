@@ -1,0 +1,195 @@
+//! Opens the producers of a file whose records are identified by line. Each producer keeps a mark of the lines that it
+//! has sent and of their mapping, so that other content is never reported as a duplicate.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, Read as _};
+
+use reckoner_shard::base::id::ProducerId;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+
+use reckoner_files::columns::ATTRIBUTE;
+use reckoner_files::input::Input;
+use reckoner_files::rows::options::ReadOptions;
+use reckoner_files::table::spool::ROW_BYTES_MAX;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::FileMark;
+
+type Digest = [u8; 32];
+
+/// The lines of a file, as its marks describe them.
+pub(super) struct FileLines<'i> {
+    pub input: &'i Input,
+    /// The last row is counted although no line break follows it.
+    pub has_unterminated_record: bool,
+}
+
+/// A producer that may send the file.
+pub(super) struct OpenProducer {
+    pub name: ProducerId,
+    pub epoch: u64,
+    /// The mark to store, unless the stored one covers the file.
+    mark: Option<FileMark>,
+    /// The line that was the last at the previous push, if it has grown since, and its text then.
+    pub grown: Option<(u64, String)>,
+}
+
+/// A hash of the options that decide which record a line becomes. `None` for a file that is read as it is.
+pub(super) fn mapping_key(options: &ReadOptions) -> Option<Digest> {
+    let columns = options.columns.iter().map(|own| format!("column {}={}", own.field, own.column));
+    let fixed = options.fixed.iter().map(|own| format!("set {}={}", own.field, own.column));
+    let quantities = options.quantities.iter().map(|own| format!("quantity {}={}", own.usage_type, own.column));
+    let mut all: Vec<String> = columns.chain(fixed).chain(quantities).collect();
+    all.sort_unstable();
+    (!all.is_empty()).then(|| blake3::hash(all.join("\n").as_bytes()).into())
+}
+
+fn keyed(digest: Digest, key: Option<Digest>) -> Digest {
+    key.map_or(digest, |key| blake3::keyed_hash(&key, &digest).into())
+}
+
+impl FileLines<'_> {
+    /// The number and the hash of the first `most` lines. An unterminated record is hashed with the line end that it
+    /// will get, so that adding that line end changes nothing.
+    fn hash(&self, most: u64) -> io::Result<(u64, blake3::Hasher, impl BufRead + use<>)> {
+        let (mut bytes, mut hasher, mut count) = (self.input.bytes(), blake3::Hasher::new(), 0);
+        let (mut rest, mut is_crlf) = (Vec::new(), false);
+        while count < most {
+            let buffer = bytes.fill_buf()?;
+            let wanted = usize::try_from(most - count).unwrap_or(usize::MAX);
+            let used = match memchr::memchr_iter(b'\n', buffer).take(wanted).zip(1..).last() {
+                Some((at, lines)) => {
+                    is_crlf = buffer[..at].last().or(rest.last()) == Some(&b'\r');
+                    hasher.update(&std::mem::take(&mut rest)).update(&buffer[..=at]);
+                    count += lines;
+                    at + 1
+                }
+                None if buffer.is_empty() => break,
+                None => {
+                    rest.extend_from_slice(buffer);
+                    buffer.len()
+                }
+            };
+            bytes.consume(used);
+        }
+        if self.has_unterminated_record && !rest.is_empty() {
+            hasher.update(&rest).update(if is_crlf && !rest.ends_with(b"\r") { b"\r\n" } else { b"\n" });
+            count += 1;
+        }
+        Ok((count, hasher, bytes))
+    }
+
+    /// The producer of a file without `--producer`, which is named after its content.
+    pub fn producer(&self) -> Result<ProducerId, Error> {
+        let digest = match self.has_unterminated_record {
+            true => self.hash(u64::MAX).map_err(|error| self.input.failed(&error))?.1.finalize(),
+            false => self.input.digest()?,
+        };
+        ProducerId::new(&format!("file-{}", &digest.to_hex()[..32])).map_err(|bad| Error::invalid(bad.to_string()))
+    }
+
+    /// Opens a producer that is named after the file's content, if the file had the same mapping before. Unless
+    /// `is_bound`, a later push may use another mapping.
+    pub async fn open_unnamed(
+        &self,
+        client: &Client,
+        name: ProducerId,
+        key: Option<Digest>,
+        is_bound: bool,
+    ) -> Result<OpenProducer, Error> {
+        let (opened, digest) = (client.open_producer(&name, None, None).await?, key.unwrap_or_default());
+        if opened.file.as_ref().is_some_and(|stored| stored.digest[..] != digest) {
+            return Err(mismatch(format!(
+                "{} was already pushed with other --column, --set or --quantity options; nothing was sent. To count \
+                 it again as further usage, add --producer with a new name",
+                self.input.name
+            )));
+        }
+        let mark = (is_bound && opened.file.is_none()).then(|| FileMark { lines: 1, digest: digest.to_vec().into() });
+        Ok(OpenProducer { name, epoch: opened.epoch, mark, grown: None })
+    }
+
+    /// Opens a producer that the user has named, if the file begins as it did before.
+    pub async fn open_named(
+        &self,
+        client: &Client,
+        name: ProducerId,
+        key: Option<Digest>,
+        is_bound: bool,
+    ) -> Result<OpenProducer, Error> {
+        let (opened, failed) = (client.open_producer(&name, None, None).await?, |error| self.input.failed(&error));
+        let (lines, hasher, _) = self.hash(u64::MAX).map_err(failed)?;
+        let (stored, mut grown) = (opened.file.unwrap_or_default(), None);
+
+        // Release 0.1.0 stored marks without the mapping.
+        let is_stored = |hasher: &blake3::Hasher| {
+            [key, None].iter().any(|key| keyed(hasher.finalize().into(), *key) == stored.digest[..])
+        };
+        if stored.lines > 0 && (stored.lines > lines || !is_stored(&self.hash(stored.lines).map_err(failed)?.1)) {
+            grown = self.earlier_text(stored.lines, &is_stored).map_err(failed)?.map(|text| (stored.lines, text));
+            let why = match stored.lines > lines {
+                true => format!("the file has fewer than the {} lines already pushed", stored.lines),
+                false => format!(
+                    "the first {} lines have changed, or the --column, --set or --quantity options have",
+                    stored.lines
+                ),
+            };
+            grown.as_ref().ok_or_else(|| {
+                mismatch(format!(
+                    "{} is not the file that producer '{name}' pushed earlier: {why}; append the new lines to the \
+                     original file and push that file. Using another producer name would count all its lines again. \
+                     For an export whose rows change, use --restate",
+                    self.input.name
+                ))
+            })?;
+        }
+        let digest = keyed(hasher.finalize().into(), key.filter(|_| is_bound));
+        let mark = (lines > stored.lines).then(|| FileMark { lines, digest: digest.to_vec().into() });
+        Ok(OpenProducer { name, epoch: opened.epoch, mark, grown })
+    }
+
+    /// The beginning of a line with which the file matches a stored mark.
+    fn earlier_text(&self, line: u64, is_stored: &dyn Fn(&blake3::Hasher) -> bool) -> io::Result<Option<String>> {
+        let ((_, mut hasher, bytes), mut text) = (self.hash(line - 1)?, Vec::new());
+        bytes.take(ROW_BYTES_MAX as u64).read_until(b'\n', &mut text)?;
+        let length = text.trim_ascii_end().iter().position(|byte| {
+            hasher.update(&[*byte]);
+            [&b"\n"[..], b"\r\n"].iter().any(|end| is_stored(hasher.clone().update(end)))
+        });
+        Ok(length.map(|last| String::from_utf8_lossy(&text[..=last]).into_owned()))
+    }
+}
+
+impl OpenProducer {
+    /// Opens a producer of restated totals. It must keep the fields that split its series, and must not also send
+    /// lines, because either change would count the same usage again.
+    pub async fn of_totals(client: &Client, name: ProducerId, options: &ReadOptions) -> Result<OpenProducer, Error> {
+        let fields = options.columns.iter().chain(&options.fixed).map(|own| own.field.as_str());
+        let is_dimension = |field: &&str| ["operation", "region"].contains(field) || field.starts_with(ATTRIBUTE);
+        let dimensions = Vec::from_iter(fields.filter(is_dimension).collect::<BTreeSet<_>>()).join("\n");
+        let digest = blake3::hash(format!("totals by {dimensions}").as_bytes()).as_bytes().to_vec();
+
+        let opened = client.open_producer(&name, None, None).await?;
+        if opened.file.as_ref().is_some_and(|stored| stored.digest != digest) {
+            return Err(mismatch(format!(
+                "producer '{name}' has pushed without --restate, or has mapped other fields among operation, region \
+                 and the attributes, so this export would be counted in addition; nothing was sent. Use the earlier \
+                 options, or a new --producer name if this is different usage"
+            )));
+        }
+        let mark = opened.file.is_none().then(|| FileMark { lines: 1, digest: digest.into() });
+        Ok(OpenProducer { name, epoch: opened.epoch, mark, grown: None })
+    }
+
+    /// Call it before the first line is sent: a push that breaks off must go on with the same file or not at all.
+    pub async fn store_mark(&self, client: &Client) -> Result<(), Error> {
+        if let Some(mark) = &self.mark {
+            client.open_producer(&self.name, Some(self.epoch), Some(mark.clone())).await?;
+        }
+        Ok(())
+    }
+}
+
+fn mismatch(detail: String) -> Error {
+    Refusal::new(Reason::ProducerMismatch, detail).into()
+}

@@ -1,0 +1,61 @@
+//! `usage push --restate`: the rows of an export replace the totals that earlier exports stated.
+
+use std::collections::BTreeSet;
+
+use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_shard::machine::command::Verdict;
+
+use super::checked_records::{CheckedRecords, WINDOW};
+use super::file_marks::OpenProducer;
+use super::push_report::PushOutcome;
+use reckoner_intake::totals::TotalList;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+
+/// Sends nothing unless every line is readable, because a total without one of its rows would be too low.
+pub(super) async fn send(
+    client: &Client,
+    producer: OpenProducer,
+    mut records: CheckedRecords<'_>,
+    as_of: Option<Timestamp>,
+    settings: BatchSettings,
+    outcome: &mut PushOutcome,
+) -> Result<(), Error> {
+    let (mut list, mut rows) = (TotalList::default(), Vec::new());
+    while let Some(window) = records.next(WINDOW).await? {
+        for (line, record) in window {
+            rows.push((line, list.add(record)?));
+        }
+    }
+    outcome.records = rows.len() as u64;
+    if records.problems.count() > 0 || records.stopped.is_some() {
+        outcome.withhold(records.problems, records.stopped);
+        return Ok(());
+    }
+
+    let now = Timestamp(jiff::Timestamp::now().as_second() * SECOND);
+    let (verdicts, _) = list.send(client, outcome.producer.clone(), list.as_of(as_of, now)?, settings).await?;
+    if verdicts.iter().any(|verdict| !matches!(verdict, Verdict::Refused(_))) {
+        producer.store_mark(client).await?;
+    }
+    for (line, at) in rows {
+        match &verdicts[at] {
+            Verdict::Accepted { late: false } => outcome.totals.accepted += 1,
+            Verdict::Accepted { late: true } => outcome.totals.late += 1,
+            Verdict::Duplicate => outcome.totals.duplicate += 1,
+            Verdict::Refused(refusal) => {
+                outcome.totals.refused += 1;
+                outcome.problems.add(line, &refusal.reason.code(), &refusal.detail);
+            }
+        }
+    }
+    let mut seen = BTreeSet::new();
+    for total in list.totals() {
+        let dimensions = total.series().dimensions;
+        if seen.insert(dimensions.clone()) && records.assign(total).await?.is_ok_and(|own| own.is_unpriced) {
+            outcome.unpriced.insert(dimensions);
+        }
+    }
+    Ok(())
+}

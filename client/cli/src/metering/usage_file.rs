@@ -1,0 +1,71 @@
+//! Reads a whole usage file for the commands that rate without a cluster.
+
+use std::cell::LazyCell;
+
+use reckoner_shard::base::calendar::Calendar;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::usage::record::UsageRecord;
+
+use super::problems::{Problems, UNREADABLE};
+use crate::output::Out;
+use reckoner_files::input::Input;
+use reckoner_files::rows::options::ReadOptions;
+use reckoner_files::usage::{Format, Row, UsageReader};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::ignored_columns::forgotten_attribute;
+use reckoner_sdk::record_text::{RecordTexts, RecordView};
+use reckoner_sdk::text_value::is_unique;
+
+#[derive(Clone, Copy)]
+pub struct UsageFile<'a> {
+    pub input: &'a Input,
+    pub format: Option<Format>,
+    pub options: &'a ReadOptions,
+}
+
+impl UsageFile<'_> {
+    /// The records and their lines. Lines that are no records go to `refused`.
+    pub fn read<'c>(
+        self,
+        catalogues: &[&CatalogueDocument],
+        calendar_of: &dyn Fn(&AccountId) -> &'c Calendar,
+        refused: &mut Problems,
+        out: &Out,
+    ) -> Result<(Vec<u64>, Vec<UsageRecord>), Error> {
+        let UsageFile { input, format, options } = self;
+        input.notes.iter().for_each(|note| out.warn(note));
+        let mut reader = UsageReader::with_options(input, format, options)?;
+        let attributes = catalogues.iter().flat_map(|own| &own.meters).flat_map(|meter| &meter.attributes);
+        match forgotten_attribute(reader.left_out(), attributes.map(String::as_str)) {
+            Some(why) if options.columns.is_empty() => return Err(Error::invalid(format!("{}: {why}", input.name))),
+            why => why.iter().for_each(|why| out.warn(why)),
+        }
+
+        // A text without a meter is kept, so that the record is rejected for the missing meter.
+        let compiled =
+            LazyCell::new(|| Vec::from_iter(catalogues.iter().filter_map(|own| Catalogue::compile(own).ok())));
+        let takes_text = |own: &RecordView<'_>| {
+            let names = [own.service, own.usage_type, own.operation, own.region];
+            compiled.iter().any(|catalogue| is_unique(catalogue, names) != Some(false))
+        };
+        let parse = |written: RecordTexts<'_>| {
+            let mut view = written.view_with_text(None)?.resolve(takes_text)?;
+            view.days.place(calendar_of(&view.account), &mut view.values)?;
+            Ok::<_, Refusal>(view.to_record())
+        };
+
+        let mut rows = (Vec::new(), Vec::new());
+        while let Some(row) = reader.read(|written| parse(written).map_err(|refusal| refusal.detail)) {
+            match row? {
+                Row { line, record: Ok(record) } => rows.extend([(line, record)]),
+                Row { line, record: Err(detail) } => refused.add(line, UNREADABLE, &detail),
+            }
+        }
+        reader.check_mapping()?;
+        reader.notes().iter().for_each(|note| out.say(note));
+        Ok(rows)
+    }
+}

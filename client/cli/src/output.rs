@@ -1,0 +1,154 @@
+//! How verbs speak: data as a table or JSON on stdout, talk on stderr, colours and progress only on a terminal.
+
+use std::io::{IsTerminal, Write};
+
+use anstyle::{AnsiColor, Style};
+use clap::ValueEnum;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde::Serialize;
+
+use super::table::{layout, wrap};
+use reckoner_files::db8d293;
+use reckoner_sdk::source::finding::Finding;
+pub use reckoner_sdk::wording::count;
+
+/// The form of data on stdout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Form {
+    Table,
+    Json,
+}
+
+const ERROR: Style = AnsiColor::Red.on_default().bold();
+const WARNING: Style = AnsiColor::Yellow.on_default().bold();
+const NEXT: Style = AnsiColor::Cyan.on_default();
+
+/// Columns that folded text takes where no terminal says how many there are.
+const PAGE_WIDTH: usize = 80;
+
+/// The mouth of one run.
+#[derive(Clone, Debug)]
+pub struct Out {
+    form: Form,
+}
+
+impl Out {
+    pub fn new(form: Form) -> Out {
+        Out { form }
+    }
+
+    pub fn is_json(&self) -> bool {
+        self.form == Form::Json
+    }
+
+    /// Prints data as JSON, one document.
+    pub fn json(&self, data: &impl Serialize) {
+        let text = match db8d293::prints_old_keys() {
+            false => serde_json::to_string_pretty(data),
+            true => serde_json::to_value(data).map(|mut value| {
+                db8d293::add_old_keys(&mut value);
+                format!("{value:#}")
+            }),
+        };
+        print_out(&text.expect("rows of strings and numbers are always JSON"));
+    }
+
+    /// Prints a table; numbers align right, `right` says in which columns.
+    pub fn table(&self, header: &[&str], right: &[usize], rows: Vec<Vec<String>>) {
+        let terminal = std::io::stdout().is_terminal().then(terminal_width).flatten();
+        print_out(&layout(header, right, &rows, terminal));
+    }
+
+    /// Prints a table for people that folds its texts to the page, also in a pipe. They may come from strangers.
+    pub fn folded_table(&self, header: &[&str], right: &[usize], mut rows: Vec<Vec<String>>) {
+        rows.iter_mut().flatten().for_each(|cell| *cell = printable(cell));
+
+        // Rows that do not fit side by side come as sentences, in which a long text is still one line.
+        let width = page_width();
+        layout(header, right, &rows, Some(width)).lines().for_each(|line| self.line(&wrap(line, width)));
+    }
+
+    /// Prints for people a line of short facts, and under it sentences that a column would squeeze.
+    pub fn paragraph(&self, facts: &[&str], text: &str) {
+        let facts: Vec<&str> = facts.iter().copied().filter(|fact| !fact.is_empty()).collect();
+        let width = page_width();
+        self.line(&wrap(&printable(&facts.join("  ")), width));
+        wrap(&printable(text), width.saturating_sub(4).max(1)).lines().for_each(|own| self.line(&format!("    {own}")));
+    }
+
+    /// Prints a line of data for people; nothing in JSON form.
+    pub fn line(&self, text: &str) {
+        if !self.is_json() {
+            print_out(text);
+        }
+    }
+
+    /// Says something on stderr.
+    pub fn say(&self, text: &str) {
+        say(text);
+    }
+
+    /// Says what to try next; nothing in JSON form, which is read by programs.
+    pub fn next(&self, text: &str) {
+        if !self.is_json() {
+            let _ = writeln!(anstream::stderr(), "{NEXT}next:{NEXT:#} {text}");
+        }
+    }
+
+    /// Says that something is doubtful.
+    pub fn warn(&self, text: &str) {
+        let _ = writeln!(anstream::stderr(), "{WARNING}warning:{WARNING:#} {text}");
+    }
+
+    /// Says what failed.
+    pub fn error(&self, error: &dyn std::fmt::Display) {
+        let _ = writeln!(anstream::stderr(), "{ERROR}error:{ERROR:#} {error}");
+    }
+
+    /// Shows what is wrong in files.
+    pub fn findings(&self, findings: &[Finding]) {
+        for finding in findings {
+            let _ = writeln!(anstream::stderr(), "{}", finding.coloured().trim_end());
+        }
+    }
+
+    /// A progress bar over `total` things on a terminal; silent elsewhere.
+    pub fn progress(&self, total: u64, what: &'static str) -> ProgressBar {
+        if !std::io::stderr().is_terminal() {
+            return ProgressBar::hidden();
+        }
+        let template = format!("{{bar:30}} {{human_pos}}/{{human_len}} {what}  {{per_sec}}  {{eta}} left");
+        let style = ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar());
+        ProgressBar::new(total).with_style(style)
+    }
+}
+
+/// Says something on stderr.
+pub fn say(text: &str) {
+    let _ = writeln!(anstream::stderr(), "{text}");
+}
+
+/// A name or a path as one word of a shell command, so that a suggested command can be pasted.
+pub fn shell_word(text: impl std::fmt::Display) -> String {
+    let text = text.to_string();
+    shlex::try_quote(&text).map_or_else(|_| text.clone(), |quoted| quoted.into_owned())
+}
+
+/// A text without the control characters by which its author could steer a terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+fn page_width() -> usize {
+    std::io::stdout().is_terminal().then(terminal_width).flatten().unwrap_or(PAGE_WIDTH)
+}
+
+/// Columns of the terminal that data goes to.
+fn terminal_width() -> Option<usize> {
+    comfy_table::Table::new().width().map(usize::from).filter(|width| *width > 0)
+}
+
+/// A reader that closed its end has seen enough.
+fn print_out(text: &str) {
+    let _ = writeln!(anstream::stdout(), "{text}");
+}

@@ -1,0 +1,31 @@
+//! `work`: everything about payments and events that only a person can do.
+
+use clap::Subcommand;
+use serde_json::json;
+
+use crate::output::Out;
+use crate::{Exit, Globals};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::Task;
+
+/// The verbs of `work`.
+#[derive(Subcommand, Clone, Debug)]
+pub enum WorkCommand {
+    /// List the exceptions that need manual action, and how to resolve each one
+    List,
+}
+
+/// Runs a verb of `work`.
+pub async fn run(WorkCommand::List: WorkCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let tasks = globals.connect().await?.all_work().await?;
+    if out.is_json() {
+        out.json(&json!({ "tasks": tasks }));
+    }
+    if tasks.is_empty() {
+        out.line("no exceptions need manual action");
+    }
+    for Task { kind, customer, payer, subject, detail } in &tasks {
+        out.paragraph(&[kind, customer, if payer == customer { "" } else { payer }, subject], detail);
+    }
+    Ok(Exit::Ok)
+}

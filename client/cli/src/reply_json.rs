@@ -1,0 +1,98 @@
+//! The replies about payments and events as `-o json` prints them: in the words of the contract, with instants as text.
+
+use reckoner_shard::base::time::Timestamp;
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
+use serde_json::{Value, json};
+
+use reckoner_sdk::proto;
+
+/// Each message names all its fields, so that a new field of the contract cannot be forgotten here.
+macro_rules! as_json {
+    ($($message:ident: $($field:ident)*;)*) => {$(
+        impl Serialize for proto::$message {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                let (proto::$message { $($field),* }, mut map) = (self, serializer.serialize_map(None)?);
+                $(map.serialize_entry(stringify!($field), $field)?;)*
+                map.end()
+            }
+        }
+    )*};
+}
+
+as_json! {
+    PayersReply: payers;
+    PayerReply: verdict payer;
+    Payer: customer payer terms step next_step next_step_on balances items payments instruments holds;
+    Balance: currency balance overdue free reserved next_payment_on;
+    Item: name kind currency amount open day due state;
+    Payment: id customer payer direction route amount currency state day instrument covers class code dispute
+        reference file of account entries disputed provider_id debit;
+    DebitDetails: street postcode town country previous_file is_other_account;
+    Instrument: name kind state iban holder mandate signed address;
+    Hold: name by reason until;
+    Task: kind customer payer subject detail;
+    ReconcileReply: read taken_in problems held;
+    ImportStatementReply: known entries;
+    BankEntry: id day amount currency text state placed;
+    JournalPosting: account amount currency;
+    NumberSeriesReply: paused series;
+    NumberSeries: pattern first next bills gaps;
+    NumberGap: first last count;
+    EndpointsReply: endpoints;
+    WatchesReply: watches;
+    UsageWatch: name kind meter amount cycle percent;
+    AgeingReport: currencies;
+    CurrencyAgeing: currency open overdue disputed unapplied invoices overdue_invoices bands debtors;
+    AgeBand: name amount invoices;
+    Debtor: customer payer name dunning_level open overdue bands;
+    OpenInvoice: customer payer name number invoice_number kind currency amount open issued due days_overdue state;
+    RevenueReport: currencies unreadable_bills;
+    CurrencyRevenue: currency months;
+    MonthRevenue: month revenue recurring services;
+    ServiceRevenue: service revenue recurring;
+}
+
+impl Serialize for proto::Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Event { id, number, r#type, at_ns, customer, text, data, postings } = self;
+        let data: Value = serde_json::from_str(data).unwrap_or_else(|_| json!(data));
+        let event = json!({
+            "id": id, "number": number, "type": r#type, "at": Timestamp(*at_ns), "customer": customer, "text": text,
+            "data": data, "postings": postings,
+        });
+        event.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::FailedMail {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::FailedMail { event, customer, text, reason, attempts, retry_at_ns } = self;
+        let failure = json!({
+            "event": event, "customer": customer, "text": text, "reason": reason, "attempts": attempts,
+            "retry_at": retry_at_ns.map(Timestamp),
+        });
+        failure.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::Endpoint {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Endpoint { name, url, types, customer, state, round, secret, since_ns } = self;
+        let endpoint = json!({
+            "name": name, "url": url, "types": types, "customer": customer, "state": state, "round": round,
+            "secret": secret, "since": Timestamp(*since_ns),
+        });
+        endpoint.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::Sale {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Sale { buyer, bill, service, offer, sale, collected, change, currency, changed_at_ns } = self;
+        json!({
+            "buyer": buyer, "bill": bill, "service": service, "offer": offer, "sale": sale, "collected": collected,
+            "change": change, "currency": currency, "changed_at": Timestamp(*changed_at_ns),
+        })
+        .serialize(serializer)
+    }
+}

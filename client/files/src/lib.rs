@@ -1,0 +1,36 @@
+//! Reads and checks Reckoner's files: YAML documents, usage tables, price lists, exported bills and backups.
+
+pub mod backup;
+pub mod bundle;
+pub mod clauses;
+pub mod columns;
+pub mod compare;
+pub mod customer_rows;
+pub mod db8d293;
+pub mod documents;
+pub mod effect;
+pub mod import;
+pub mod input;
+pub mod mapping;
+#[doc(hidden)]
+pub mod old_bill;
+#[doc(hidden)]
+pub mod originals;
+#[doc(hidden)]
+pub mod partition;
+pub mod rows;
+pub mod schema;
+mod shared_terms;
+pub mod standard;
+pub mod table;
+pub mod tree;
+pub mod typed;
+#[doc(hidden)]
+pub mod unrated;
+pub mod usage;
+pub mod zones;
+
+pub use reckoner_sdk::source::finding;
+
+#[cfg(test)]
+mod usage_test;

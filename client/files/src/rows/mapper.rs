@@ -1,0 +1,141 @@
+//! Completes the fields of a row: sets fixed values, and rewrites numbers and times in their standard form.
+
+use std::borrow::Cow;
+
+use super::options::{QuantityColumn, ReadOptions};
+use crate::columns::ColumnName;
+use crate::mapping::FieldMapping;
+use crate::table::numbers::DecimalMark;
+use crate::table::times::TimeReader;
+use reckoner_sdk::record_text::RecordTexts;
+
+/// The result of applying one mapping to a row.
+#[derive(Debug)]
+pub enum RowOutcome<T> {
+    Record(T),
+    /// The row reports no usage.
+    Empty,
+    /// The id is empty if it could not be read.
+    Invalid {
+        id: String,
+        why: String,
+    },
+}
+
+impl<T> RowOutcome<T> {
+    pub(crate) fn unreadable(why: impl Into<String>) -> RowOutcome<T> {
+        RowOutcome::Invalid { id: String::new(), why: why.into() }
+    }
+}
+
+impl<T> RowOutcome<Result<T, String>> {
+    pub(crate) fn flatten(self) -> Result<T, String> {
+        match self {
+            RowOutcome::Record(record) => record,
+            RowOutcome::Empty => Err("quantity is missing".to_owned()),
+            RowOutcome::Invalid { why, .. } => Err(why),
+        }
+    }
+}
+
+/// Rewrites the text of `quantity` or `amount`, whose name is the first argument.
+pub(crate) type NumberReader<'n> = &'n dyn for<'t> Fn(&str, &'t str) -> Result<Cow<'t, str>, String>;
+
+/// Makes one record of a row. Each `--quantity` option has a mapper of its own.
+#[derive(Clone, Debug)]
+pub struct RowMapper {
+    pub(crate) mapping: FieldMapping,
+    pub(crate) mark: Option<DecimalMark>,
+    times: TimeReader,
+    /// The usage type of `--quantity`. It is appended to ids, so that the records of one row differ.
+    usage_type: Option<String>,
+    /// Whether a row with nothing but its times is [`RowOutcome::Empty`] rather than an invalid record.
+    pub(crate) skips_idle_rows: bool,
+}
+
+impl RowMapper {
+    /// One mapper for each record that a row can make.
+    pub fn all(options: &ReadOptions) -> Vec<RowMapper> {
+        if options.quantities.is_empty() {
+            return vec![RowMapper::new(options, None)];
+        }
+        options.quantities.iter().map(|quantity| RowMapper::new(options, Some(quantity))).collect()
+    }
+
+    pub(super) fn new(options: &ReadOptions, quantity: Option<&QuantityColumn>) -> RowMapper {
+        let ReadOptions { columns, fixed, decimal_comma, table, .. } = options.clone();
+        let mut mapping = FieldMapping { columns, fixed, decimal_comma };
+        if let Some(QuantityColumn { usage_type, column }) = quantity.cloned() {
+            mapping.columns.push(ColumnName { field: "quantity".to_owned(), column });
+            mapping.fixed.push(ColumnName { field: "usage_type".to_owned(), column: usage_type });
+        }
+        RowMapper {
+            mapping,
+            mark: DecimalMark::chosen(decimal_comma, table.decimal_point),
+            times: TimeReader::new(table.time_format, table.zone),
+            usage_type: quantity.map(|own| own.usage_type.clone()),
+            skips_idle_rows: false,
+        }
+    }
+
+    /// Hands the fields of a row to `take` as records have them.
+    #[inline(always)]
+    pub(crate) fn complete<T>(
+        &self,
+        written: RecordTexts<'_>,
+        number: NumberReader<'_>,
+        take: impl FnOnce(RecordTexts<'_>) -> T,
+    ) -> RowOutcome<T> {
+        if written.quantity.is_empty() && self.has_no_usage(&written) {
+            return RowOutcome::Empty;
+        }
+        let mut written: RecordTexts<'_> = written;
+        self.mapping.fixed.iter().for_each(|own| written.set(&own.field, &own.column));
+
+        // Most rows need no rewriting.
+        let is_whole = written.amount.is_empty() && written.quantity.bytes().all(|byte| byte.is_ascii_digit());
+        if is_whole && self.usage_type.is_none() && self.times.keeps(written.start) && self.times.keeps(written.end) {
+            return RowOutcome::Record(take(written));
+        }
+        let (id, corrects) = (self.id_of(written.id), self.id_of(written.corrects));
+        match self.values(&written, number) {
+            Ok([quantity, amount, start, end]) => RowOutcome::Record(take(RecordTexts {
+                id: &id,
+                corrects: &corrects,
+                quantity: &quantity,
+                amount: &amount,
+                start: &start,
+                end: &end,
+                ..written
+            })),
+            Err(why) => RowOutcome::Invalid { id: id.into_owned(), why },
+        }
+    }
+
+    /// Exports have a row for each day, even for a day without usage.
+    fn has_no_usage(&self, written: &RecordTexts<'_>) -> bool {
+        let RecordTexts { id, account, service, usage_type, operation, region, amount, corrects, .. } = *written;
+        let is_idle =
+            [id, account, service, usage_type, operation, region, amount, corrects].iter().all(|own| own.is_empty())
+                && written.attributes.is_empty()
+                && !written.start.is_empty();
+        self.usage_type.is_some() || (self.skips_idle_rows && is_idle && self.mapping.fixed("quantity").is_none())
+    }
+
+    fn id_of<'t>(&self, id: &'t str) -> Cow<'t, str> {
+        match &self.usage_type {
+            Some(usage_type) if !id.is_empty() => format!("{id}/{usage_type}").into(),
+            _ => id.into(),
+        }
+    }
+
+    fn values<'t>(&self, written: &RecordTexts<'t>, number: NumberReader<'_>) -> Result<[Cow<'t, str>; 4], String> {
+        let number = |field: &str, text: &'t str| match text.is_empty() || self.mapping.fixed(field).is_some() {
+            true => Ok(Cow::Borrowed(text)),
+            false => number(field, text).map_err(|why| format!("{field}: {why}")),
+        };
+        let time = |field: &str, text: &'t str| self.times.read(text).map_err(|why| format!("{field}: {why}"));
+        let (quantity, amount) = (number("quantity", written.quantity)?, number("amount", written.amount)?);
+        Ok([quantity, amount, time("start", written.start)?, time("end", written.end)?])
+    }
+}

@@ -1,0 +1,47 @@
+//! Generates the contract's types and services from the proto files, without a protoc binary, and keeps the descriptor set
+//! that reflection, the gate and the HTTP transcoder read.
+
+mod services;
+
+use std::path::PathBuf;
+
+const FILES: [&str; 23] = [
+    "options.proto",
+    "common.proto",
+    "usage.proto",
+    "accounts.proto",
+    "subscriptions.proto",
+    "amendments.proto",
+    "reports.proto",
+    "bills.proto",
+    "invoices.proto",
+    "numbers.proto",
+    "offboarding.proto",
+    "summaries.proto",
+    "catalogue.proto",
+    "documents.proto",
+    "profiles.proto",
+    "cluster.proto",
+    "access.proto",
+    "payments.proto",
+    "events.proto",
+    "receivables.proto",
+    "collection.proto",
+    "migration.proto",
+    "sellers.proto",
+];
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    FILES.iter().for_each(|file| println!("cargo:rerun-if-changed={file}"));
+    let mut compiler = protox::Compiler::new(["."])?;
+    compiler.include_source_info(true).include_imports(true).open_files(FILES)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    // The compiler's own encoding keeps our options, which a `FileDescriptorSet` drops.
+    std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    // Batches and blobs pass through as they came: `Bytes` shares the receive buffer instead of copying it.
+    prost_build::Config::new()
+        .bytes(["."])
+        .service_generator(services::Services::new("crate::grpc"))
+        .compile_fds(compiler.file_descriptor_set())?;
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! The printed bill: one HTML file without scripts that asks for nothing else. The first page has the parties and the
+//! sums with the currency's decimals; the lines follow with all their digits.
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use reckoner_shard::base::id::Currency;
+use reckoner_shard::base::money::{Money, Rate};
+use reckoner_shard::billing::bill::{Line, Source};
+use reckoner_shard::pricing::order::Stage;
+
+use super::issued::Invoice;
+use super::labels::{self, PartyBlock, grouped, payable_word};
+use super::summary::{Sum, SumKind, summary};
+use reckoner_sdk::error::Error;
+
+const STYLE: &str = include_str!("print.css");
+
+/// Wherever the file is opened, it runs and fetches nothing.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
+
+/// The whole file.
+pub fn page(invoice: &Invoice) -> Result<String, Error> {
+    let (issuer, bill_to) = (&invoice.seller.issuer, invoice.bill_to().cloned().unwrap_or_default());
+    let title = labels::title(invoice);
+    let language = bill_to.language.as_deref().filter(|own| issuer.words.contains_key(*own)).unwrap_or("en");
+    let foot = css_text(&labels::footer(invoice));
+
+    let page = html! {
+        (DOCTYPE)
+        html lang=(language) {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="content-security-policy" content=(POLICY);
+                link rel="icon" href="data:,";
+                title { (title) " " (invoice.printed_number(&invoice.number)) }
+                style { (PreEscaped(STYLE.replace("var(--foot)", &foot))) }
+            }
+            body { main {
+                header {
+                    h1 { (title) }
+                    @if let Some(logo) = &issuer.logo { img src=(logo) alt=(issuer.name); }
+                }
+                .parties {
+                    @for block in &labels::parties(invoice) { (party(block)) }
+                    (dates(invoice))
+                }
+                (sums(invoice, &summary(invoice)?))
+                @if !bill_to.notes.is_empty() { section { @for note in &bill_to.notes { p { (note) } } } }
+                @if invoice.due_day().is_some() && !issuer.payment.is_empty() {
+                    section {
+                        h2 { (invoice.word("Payment")) }
+                        @for line in &issuer.payment { p { (line) } }
+                    }
+                }
+                (lines(invoice))
+            } }
+        }
+    };
+    Ok(page.into_string())
+}
+
+fn party(party: &PartyBlock<'_>) -> Markup {
+    html! {
+        section {
+            h2 { (party.role) }
+            p { strong { (party.name) } }
+            @for line in &party.lines { p { (line) } }
+        }
+    }
+}
+
+fn dates(invoice: &Invoice) -> Markup {
+    let facts = labels::facts(invoice, &invoice.calendar.period(invoice.body.cycle));
+    html! { dl { @for (word, value) in facts { dt { (word) } dd { (value) } } } }
+}
+
+fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
+    let (body, word) = (&invoice.body, |word| invoice.word(word));
+    let money = |amount: Money| labels::money(invoice, amount);
+    let row = |sum: &Sum| {
+        let name = labels::sum_name(invoice, sum);
+        html! { tr { th scope="row" { (name) } td.number { (money(sum.amount)) } } }
+    };
+
+    // Only taxes make a subtotal worth its row.
+    let (net, rest) = all.split_at(all.iter().position(Sum::is_tax).unwrap_or(all.len()));
+    let subtotal = (!rest.is_empty()).then(|| Money(net.iter().map(|own| own.amount.0).sum()));
+    let taxes = all.iter().filter_map(|sum| match sum.kind {
+        SumKind::Tax(_, rate) => Some((sum.base, rate, sum.amount)),
+        _ => None,
+    });
+    let reasons = all.iter().filter_map(|sum| match &sum.kind {
+        SumKind::Tax(name, Rate::ZERO) => Some((name, invoice.exemption_reason(name)?)),
+        _ => None,
+    });
+    let total = payable_word(invoice);
+    html! {
+        section {
+            table {
+                thead { tr { th scope="col" { (word("Summary")) } th.number scope="col" { (body.currency) } } }
+                tbody {
+                    @for sum in net { (row(sum)) }
+                    @if let Some(sum) = subtotal {
+                        tr.subtotal { th scope="row" { (word("Subtotal")) } td.number { (money(sum)) } }
+                    }
+                    @for sum in rest { (row(sum)) }
+                    tr.total { th scope="row" { (total) } td.number { (body.currency) " " (money(body.payable)) } }
+                }
+            }
+            @for (name, reason) in reasons { p { (name) ": " (reason) } }
+            @if let Some(reason) = labels::reason(invoice).filter(|_| body.is_void()) { p { (reason) } }
+            @if let Some(note) = labels::tax_rounding_note(invoice, taxes) { p.quiet { (note) } }
+            @if let Some(own) = &body.exchange { p.quiet { (labels::exchange_rate(invoice, own)) } }
+        }
+    }
+}
+
+fn lines(invoice: &Invoice) -> Markup {
+    let (body, word) = (&invoice.body, |word| invoice.word(word));
+    let total = Money(body.lines.iter().map(|line| line.amount.0).sum());
+
+    // What refunds have paid back before is no line, and lies between the lines' total and the payable.
+    let to_payable = [(word("Already refunded"), body.already_refunded), (payable_word(invoice), body.payable)];
+    html! {
+        section #lines tabindex="0" {
+            h2 { (word("Lines")) }
+            table {
+                thead { tr {
+                    th scope="col" { "#" }
+                    @for name in ["Account", "Description"] { th scope="col" { (word(name)) } }
+                    @for name in ["Quantity", "Rate"] { th.number scope="col" { (word(name)) } }
+                    th.number scope="col" { (word("Amount")) ", " (body.priced_in()) }
+                } }
+                tbody {
+                    @for line in &body.lines { (row(invoice, line)) }
+                    tr.total {
+                        th scope="row" colspan="5" { (word("Total")) }
+                        td.number { (exact(total, body.priced_in())) }
+                    }
+                    @for (name, amount) in to_payable.into_iter().filter(|_| !body.already_refunded.is_zero()) {
+                        tr {
+                            th scope="row" colspan="5" { (name) ", " (body.currency) }
+                            td.number { (exact(amount, body.currency)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn row(invoice: &Invoice, line: &Line) -> Markup {
+    let item = invoice.body.item(line);
+    let series = item.iter().flat_map(|item| {
+        let values = item.series.attributes.iter().map(|(_, value)| value);
+        [&item.series.operation, &item.series.region].into_iter().chain(values)
+    });
+    let mut series: Vec<String> = series.filter(|own| !own.is_empty()).cloned().collect();
+
+    // The amount of an agreed rate is what the quantity costs by it, less what it cost before.
+    if let (Stage::PrivateRates, Source::Clause { base, .. }) = (line.stage, &line.source) {
+        series.push(format!("{} − {base}", Money(base.0 + line.amount.0)));
+    }
+    html! {
+        tr {
+            td.quiet { (line.id) }
+            td.text.account { @if let Some(item) = item { (item.series.account) } }
+            td.text { (invoice.describe(line)) @if !series.is_empty() { " " span.quiet { (series.join(", ")) } } }
+            td.number { @if let Some((quantity, item)) = line.quantity.zip(item) {
+                (grouped(&quantity.to_string())) " "
+                span.quiet { @if item.unit.starts_with(|own: char| own.is_ascii_digit()) { "× " } (item.unit) }
+            } }
+            td.number { @if let Some(rate) = line.rate {
+                @if line.is_percentage() { (rate.percent()) " %" } @else { (rate) }
+            } }
+            td.number { (exact(line.amount, invoice.body.priced_in())) }
+        }
+    }
+}
+
+/// All digits of an amount. Those beyond the currency's stand back, so that the points stand under each other.
+fn exact(amount: Money, currency: Currency) -> Markup {
+    let (digits, decimals) = (amount.digits(currency), currency.minor_unit() as usize);
+    let end = digits.find('.').map_or(digits.len(), |point| point + decimals + usize::from(decimals > 0));
+    html! { (grouped(&digits[..end])) span.fine { (digits[end..]) } }
+}
+
+/// A string of CSS in which no letter of a name can end the string or its element.
+fn css_text(text: &str) -> String {
+    let escaped =
+        |own: char| if own.is_ascii_alphanumeric() { own.to_string() } else { format!("\\{:06x} ", u32::from(own)) };
+    format!("\"{}\"", text.chars().map(escaped).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thousands_stand_apart() {
+        let shown = ["0.50", "-100", "-1000.12345", "1234567"].map(|own| grouped(own).replace('\u{a0}', "_"));
+        assert_eq!(shown, ["0.50", "-100", "-1_000.12345", "1_234_567"]);
+    }
+
+    #[test]
+    fn a_name_cannot_leave_its_string() {
+        assert_eq!(css_text("a\"</"), r#""a\000022 \00003c \00002f ""#);
+    }
+}

@@ -1,0 +1,5 @@
+//! Renders issued bills for people and their programs: invoices as HTML, PDF and e-invoices, and exports as FOCUS,
+//! tables and journals.
+
+pub mod export;
+pub mod invoice;

@@ -1,0 +1,26 @@
+//! The library that programs use to call a Reckoner cluster. Start at [`client::Client`], and at
+//! [`batch::batcher::Batcher`] to send usage.
+//!
+//! It reads no files and prints nothing. The crate `reckoner-client` adds those parts.
+
+pub mod batch;
+pub mod client;
+pub mod customers;
+pub mod directory;
+pub mod error;
+pub mod ignored_columns;
+mod plans;
+pub mod positions;
+pub mod record_text;
+mod resolve;
+pub mod retry;
+pub mod routes;
+pub mod source;
+pub mod task;
+pub mod text_value;
+pub mod trust;
+pub mod wire;
+#[doc(hidden)]
+pub mod wording;
+
+pub use reckoner_proto::{grpc, proto};

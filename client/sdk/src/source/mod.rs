@@ -1,0 +1,6 @@
+//! Documents with their positions in a file, as [`Client::complete_plans`](crate::client::Client::complete_plans)
+//! takes them. The crate `reckoner-files` parses and checks the files.
+
+pub mod document;
+pub mod finding;
+pub mod node;

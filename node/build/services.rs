@@ -1,1 +1,0 @@
-../../client/build/services.rs

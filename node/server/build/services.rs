@@ -1,0 +1,1 @@
+../../../client/proto/build/services.rs

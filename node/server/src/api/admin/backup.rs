@@ -1,0 +1,253 @@
+//! What a backup is made of, for whoever takes one: the cluster's own tables, a shard's image, bills and archives by
+//! hash. The calls arrive in [`super::cluster`]; which files become of it is the client's matter.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use prost::Message as _;
+use reckoner_files::backup::layout::FORMAT;
+use reckoner_raft::image::Image;
+use reckoner_raft::store::snapshot::PageSource;
+use reckoner_sdk::proto::{
+    BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
+};
+use reckoner_sdk::task;
+use reckoner_shard::base::id::ShardId;
+use reckoner_shard::machine::contents::ContentId;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::gate::{audit, caller};
+use crate::peers::{calls, contents};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+use crate::tables::access_rows::Change;
+use crate::tables::state::MetaState;
+
+/// Bytes of one part, about.
+const PART_BYTES: usize = 1 << 20;
+
+/// Ids of one part.
+const PART_IDS: usize = 8_192;
+
+/// Parts that wait for a slow taker.
+const PARTS_WAITING: usize = 2;
+
+/// The end of a call with parts.
+type Parts<T> = BoxStream<'static, Result<T, Status>>;
+
+/// What a backup keeps of the cluster itself, as of now.
+pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupReply, ApiError> {
+    if completed {
+        audit::change(context, Change::Backup(caller::now(context).0)).await?;
+    }
+    calls::latest_map(context).await?;
+    let state = context.meta.state();
+    let Some(cluster) = state.cluster() else {
+        return Err(ApiError::unavailable("the cluster is still being initialised; try again"));
+    };
+    let mut shards: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
+    shards.sort_unstable();
+    let ranges = state.ranges().iter().map(|row| SlotRange { first: row.first, last: row.last, shard: row.shard });
+    let catalogues = state.catalogues().iter().map(|row| BackupCatalogue {
+        name: row.name.clone(),
+        version: row.version,
+        hash: row.hash.clone(),
+        effective: row.effective,
+    });
+    let (last_node, last_move, last_shard) = state.last_ids();
+    Ok(BackupReply {
+        format: FORMAT,
+        cluster: format!("{cluster:032x}"),
+        map_epoch: state.epoch(),
+        ranges: ranges.collect(),
+        shards,
+        catalogues: catalogues.collect(),
+        last_node,
+        last_move,
+        last_shard,
+        busy: busy(&state).unwrap_or_default(),
+        mark: Bytes::copy_from_slice(&state.mark()),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        numbering: state.numbering().encode().into(),
+        commerce: state.commerce().encode().into(),
+        access: state.access().tables(state.access().entries().saturating_sub(1)).encode_to_vec().into(),
+    })
+}
+
+/// Why images of several shards would not fit each other now.
+fn busy(state: &MetaState) -> Option<String> {
+    if let Some(moving) = state.moves().first() {
+        let (first, last) = (moving.first, moving.last);
+        return Some(format!("slots {first} to {last} are being moved to shard {}", moving.to));
+    }
+    if state.slots_to_move() > 0 && state.halted().is_empty() {
+        return Some(format!("{} slots are waiting to be moved to other shards", state.slots_to_move()));
+    }
+    let open = state.jobs().iter().find(|job| !job.ended())?;
+    Some(format!("job {} is still running", open.id))
+}
+
+/// A shard's state, from the replica here once that has seen all that was acknowledged before the call.
+pub async fn image(context: &Arc<Context>, request: ImageRequest) -> Result<Parts<ImagePart>, ApiError> {
+    let shard = shard_client::replica(context, ShardId(request.shard))?;
+    let (give, parts) = mpsc::channel(PARTS_WAITING);
+    let context = context.clone();
+    task::spawn(async move {
+        let epoch = context.meta.state().epoch();
+        let taken = async {
+            shard_client::read_index(&context, &shard).await?;
+            let of_group = |error| ApiError::of_group(error, shard.id().0, epoch);
+            let id_runs: Vec<ContentId> = shard.view(None).await.map_err(of_group)?.view.id_run_contents().collect();
+            Ok::<_, ApiError>((shard.group().image().await.map_err(of_group)?, id_runs))
+        };
+        match taken.await {
+            Ok((image, id_runs)) => send_image(&context, &shard, epoch, (image, &id_runs), &give).await,
+            // Whoever asked may be gone.
+            Err(error) => drop(give.send(Err(error.into())).await),
+        }
+    });
+    Ok(ReceiverStream::new(parts).boxed())
+}
+
+async fn send_image(
+    context: &Arc<Context>,
+    shard: &Shard,
+    slot_epoch: u64,
+    (image, id_runs): (Image, &[ContentId]),
+    give: &mpsc::Sender<Result<ImagePart, Status>>,
+) {
+    let at = image.at();
+    let head = ImageHead {
+        shard: shard.id().0,
+        index: at.index,
+        term: at.term,
+        slot_epoch,
+        bytes: image.byte_count(),
+        digest: image.digest(),
+    };
+    let head = ImagePart { head: Some(head), ..ImagePart::default() };
+    if give.send(Ok(head)).await.is_err() || !send_named(context, shard, id_runs, give).await {
+        return;
+    }
+    let mut pages = match image.pages() {
+        Ok(pages) => pages,
+        Err(error) => return drop(give.send(Err(lost(&error))).await),
+    };
+    loop {
+        // Read a little at a time, so that no worker waits for a slow taker.
+        let read = workers::run(context.workers.as_ref(), move || gather(pages)).await;
+        let (bytes, rest) = match read {
+            Ok(Ok(read)) => read,
+            Ok(Err(error)) => return drop(give.send(Err(lost(&error))).await),
+            Err(error) => return drop(give.send(Err(lost(&error))).await),
+        };
+        if bytes.is_empty() || give.send(Ok(ImagePart { bytes: bytes.into(), ..ImagePart::default() })).await.is_err() {
+            return;
+        }
+        pages = rest;
+    }
+}
+
+fn lost(error: &dyn std::fmt::Display) -> Status {
+    ApiError::unavailable(format!("cannot read the shard's snapshot for the backup: {error}")).into()
+}
+
+fn gather(mut pages: Box<dyn PageSource>) -> std::io::Result<(Vec<u8>, Box<dyn PageSource>)> {
+    let mut bytes = Vec::with_capacity(PART_BYTES + (64 << 10));
+    while bytes.len() < PART_BYTES {
+        match pages.next()? {
+            Some(page) => bytes.extend_from_slice(&page),
+            None => break,
+        }
+    }
+    Ok((bytes, pages))
+}
+
+/// Sends the ids of all that the image names. The shard still names it all, except for runs of record ids that have
+/// expired since; those are among `id_runs`, from before the image was taken. False where the call ended.
+async fn send_named(
+    context: &Arc<Context>,
+    shard: &Shard,
+    id_runs: &[ContentId],
+    give: &mpsc::Sender<Result<ImagePart, Status>>,
+) -> bool {
+    let view = match shard.view(None).await {
+        Ok(read) => read.view,
+        Err(error) => {
+            // Whoever asked may be gone.
+            let _ = give.send(Err(lost(&error))).await;
+            return false;
+        }
+    };
+    let mut expired: BTreeSet<ContentId> = id_runs.iter().copied().collect();
+    for id in view.id_run_contents() {
+        expired.remove(&id);
+    }
+    let mut cycles = view.billed_cycles();
+    cycles.extend(expired.iter().map(|id| id.cycle));
+    for cycle in cycles {
+        let mut named = match contents::named_or_lost(context, &view, cycle).await {
+            Ok(named) => named.ids,
+            Err(why) => {
+                let _ = give.send(Err(lost(&why))).await;
+                return false;
+            }
+        };
+        named.extend(expired.iter().filter(|id| id.cycle == cycle));
+        for some in named.chunks(PART_IDS) {
+            let contents = some.iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect();
+            if give.send(Ok(ImagePart { contents, ..ImagePart::default() })).await.is_err() {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Bills and archives, in the order asked.
+pub async fn contents(context: &Arc<Context>, request: ContentsRequest) -> Result<Parts<ContentsPart>, ApiError> {
+    let (asked, max) = (request.ids.len(), contents::ASKED_MAX);
+    if asked > max {
+        return Err(ApiError::invalid(format!(
+            "the request asks for {asked} bills and archive pages, but the limit is {max}"
+        )));
+    }
+    let ids = request.ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<ContentId>, ApiError>>()?;
+    let (give, parts) = mpsc::channel(PARTS_WAITING);
+    let context = context.clone();
+    task::spawn(async move {
+        if let Err(error) = send_contents(&context, ids, &give).await {
+            // Whoever asked may be gone.
+            let _ = give.send(Err(error.into())).await;
+        }
+    });
+    Ok(ReceiverStream::new(parts).boxed())
+}
+
+async fn send_contents(
+    context: &Arc<Context>,
+    ids: Vec<ContentId>,
+    give: &mpsc::Sender<Result<ContentsPart, Status>>,
+) -> Result<(), ApiError> {
+    contents::bring(context, ids.clone()).await;
+    for id in ids {
+        let content = contents::read_unless_lost(context, id).await.map_err(ApiError::unavailable)?;
+        let lost = content.is_none();
+        for (bytes, last) in contents::parts(content.unwrap_or_default()) {
+            let part = ContentsPart { id: Bytes::copy_from_slice(&id.to_bytes()), bytes, last, lost };
+            if give.send(Ok(part)).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}

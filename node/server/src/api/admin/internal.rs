@@ -1,0 +1,361 @@
+//! The service between nodes: commands for a shard's leader, read indexes, fold hashes, ids for new nodes, leaders that
+//! hand over. Who may call it is checked in `gate`; here nobody is trusted to ask for what makes sense.
+
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use futures::stream;
+use prost::Message as _;
+use reckoner_raft::group::AppliedProposal;
+use reckoner_raft::machine::Position;
+use reckoner_raft::types::NodeId;
+use reckoner_sdk::task;
+use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::admissible::Proposer;
+use reckoner_shard::machine::codec::{self, Entry};
+use reckoner_shard::machine::command::Outcome;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status};
+
+use super::cluster;
+use super::health::Finding;
+use crate::api::wire;
+use crate::apply::job::DOCUMENT_BYTES_MAX;
+use crate::base::error::ApiError;
+use crate::base::internal::rpc::internal::Internal;
+use crate::base::internal::{
+    CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
+    DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
+    FoldedRequest, HealthReply, HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, MembersReply,
+    MembersRequest, NumbersReply, NumbersRequest, PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply,
+    ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply,
+    TransferLeadershipRequest,
+};
+use crate::base::internal::{FindPayersReply, FindPayersRequest};
+use crate::drive::moves::rebalancer;
+use crate::peers::{blobs, calls, contents};
+use crate::replica::folds::FoldTask;
+use crate::replica::shard::outcomes_of;
+use crate::replica::{payment_recall, plain_folds};
+use crate::routing::context::Context;
+use crate::routing::payer_search;
+use crate::routing::roster::{self, Page, RosterQuery};
+use crate::routing::shard_client::{self, Freshness};
+use crate::routing::{directory, epochs, identity_check, numbers};
+use crate::tables::access_rows::AccessChange;
+use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
+use crate::tables::commerce::CommerceChange;
+use crate::tables::survival::Former;
+
+/// How long the leader may look for its majority.
+const BARRIER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// How long a new leader may take to be known.
+const LEADER_TRANSFER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Longest address of a node; a host name has 253 bytes at most.
+const ADDRESS_BYTES_MAX: usize = 300;
+
+/// The service between nodes.
+pub struct InternalService(pub Arc<Context>);
+
+impl InternalService {
+    async fn barrier(&self, shard: u32) -> Result<Position, ApiError> {
+        let epoch = self.0.meta.state().epoch();
+        let group = match shard {
+            0 => self.0.meta.group().clone(),
+            _ => shard_client::replica(&self.0, ShardId(shard))?.group().clone(),
+        };
+        group.read_barrier(BARRIER_TIMEOUT).await.map_err(|error| ApiError::of_group(error, shard, epoch))
+    }
+}
+
+fn accounts_in(names: &[String]) -> Result<Vec<AccountId>, ApiError> {
+    names.iter().map(|name| AccountId::new(name).map_err(|error| ApiError::invalid(error.to_string()))).collect()
+}
+
+fn tasks_in(asked: &[FoldId]) -> Result<Vec<FoldTask>, ApiError> {
+    let read = |asked: &FoldId| {
+        let root = AccountId::new(&asked.root).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let cycle = CycleId::from_ordinal(asked.cycle)
+            .ok_or_else(|| ApiError::invalid(format!("cycle {} is out of range", asked.cycle)))?;
+        Ok(FoldTask { root, cycle, run: asked.run })
+    };
+    asked.iter().map(read).collect()
+}
+
+/// What nodes that do not lead the meta group have to tell it. All else follows from what its leader knows.
+fn is_for_any_node(command: &MetaCommand) -> bool {
+    use MetaCommand::{Access, Commerce, ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
+    if let Commerce(change) = command {
+        return serde_json::from_slice::<CommerceChange>(change).is_ok();
+    }
+    matches!(
+        command,
+        Access(AccessChange { change: Some(_) })
+            | Join(_)
+            | PutNode(_)
+            | SetNode(_)
+            | SetLayout(_)
+            | ConfirmVoters(_)
+            | Decide(_)
+            | Finished(_)
+            | MetaCommand::ReserveNumbers(_)
+            | MetaCommand::ResumeNumbering(_)
+    )
+}
+
+impl Internal for InternalService {
+    async fn read_index(&self, request: Request<ReadIndexRequest>) -> Result<Response<ReadIndexReply>, Status> {
+        let position = self.barrier(request.into_inner().shard).await?;
+        Ok(Response::new(ReadIndexReply { index: position.index, term: position.term }))
+    }
+
+    async fn folded(&self, request: Request<FoldedRequest>) -> Result<Response<FoldedReply>, Status> {
+        let request = request.into_inner();
+        let shard = shard_client::replica(&self.0, ShardId(request.shard))?;
+        let mut hashes = Vec::with_capacity(request.tasks.len());
+        let mut new = Vec::new();
+        for task in tasks_in(&request.tasks)? {
+            let digest = match shard.folds().result(&task) {
+                None => {
+                    new.push(task);
+                    None
+                }
+                Some(result) => result.and_then(Result::ok).map(|own| own.digest.to_vec().into()),
+            };
+            hashes.push(digest.unwrap_or_default());
+        }
+        let mut new_slots = Vec::new();
+        for PlainFoldId { slot, cut, numbers } in &request.plain {
+            let slot = Slot(u16::try_from(*slot).map_err(|error| ApiError::invalid(error.to_string()))?);
+            let result = shard.plain_folds().result(slot, *cut);
+            new_slots.extend(result.is_none().then_some(slot));
+            let digests = result.flatten().and_then(|bills| plain_folds::digests(&bills, numbers));
+            hashes.push(digests.unwrap_or_default().into());
+        }
+
+        if !new.is_empty() || !new_slots.is_empty() {
+            // A replica that waits for its disk must not hold up the leader, which asks again.
+            task::spawn(async move {
+                let Ok(Ok(read)) = tokio::time::timeout(calls::CALL_TIMEOUT, shard.view(None)).await else { return };
+                shard.folds().begin(&read.view, new.iter().map(|task| (&task.root, task.cycle)));
+                shard.plain_folds().begin(&read.view, new_slots);
+            });
+        }
+        Ok(Response::new(FoldedReply { hashes }))
+    }
+
+    async fn digest(&self, request: Request<DigestRequest>) -> Result<Response<DigestReply>, Status> {
+        let DigestRequest { shard, index, by_slot } = request.into_inner();
+        let (id, checks) = (ShardId(shard), &self.0.checks);
+        // In this order: what was coming a moment ago may be here now.
+        let applied = self.0.shards.get(id).and_then(|shard| shard.group().status().applied);
+        let is_coming = checks.is_coming(id, index);
+        let Some(digest) = checks.digest(id, index) else {
+            let passed = !is_coming && applied.is_some_and(|applied| applied.index >= index);
+            return Ok(Response::new(DigestReply { passed, ..DigestReply::default() }));
+        };
+        let bytes = |hash: &Hash| bytes::Bytes::copy_from_slice(hash);
+        let slot = |(slot, hash): (&u16, &Hash)| SlotHash { slot: (*slot).into(), hash: bytes(hash) };
+        let slots = if by_slot { digest.slots.iter().map(slot).collect() } else { Vec::new() };
+        let rest = if by_slot { bytes(&digest.rest) } else { bytes::Bytes::new() };
+        Ok(Response::new(DigestReply { whole: bytes(&digest.whole()), passed: false, rest, slots }))
+    }
+
+    async fn hello(&self, _request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let (node, now_ns, machine) = (self.0.node, self.0.clock.now().0, self.0.machine);
+        let cluster = self.0.cluster.to_be_bytes().to_vec().into();
+        let (disk_is_short, format) = (self.0.disks.is_short(), self.0.host.formats().newest());
+        Ok(Response::new(HelloReply {
+            node,
+            version,
+            now_ns,
+            cluster,
+            run: self.0.run,
+            machine,
+            disk_is_short,
+            format,
+        }))
+    }
+
+    async fn health(&self, _request: Request<HealthRequest>) -> Result<Response<HealthReply>, Status> {
+        let findings = self.0.findings().iter().map(Finding::to_wire).collect();
+        Ok(Response::new(HealthReply { node: self.0.node, findings }))
+    }
+
+    async fn check_identity(
+        &self,
+        request: Request<CheckIdentityRequest>,
+    ) -> Result<Response<CheckIdentityReply>, Status> {
+        let CheckIdentityRequest { cluster, node } = request.into_inner();
+        let asked = cluster.as_ref().try_into().map(u128::from_be_bytes);
+        let asked = asked.map_err(|_| ApiError::invalid("a cluster ID must be 16 bytes long"))?;
+        let state = self.0.meta.state();
+        let own = state.cluster().map(|own| format!("{own:032x}")).unwrap_or_default();
+        let mut reply = CheckIdentityReply { cluster: own, ..CheckIdentityReply::default() };
+        if state.cluster() == Some(asked) {
+            if let Some(row) = state.node(node) {
+                let removed = row.state() == NodeState::Removed;
+                reply.standing = if removed { identity_check::REMOVED } else { identity_check::MEMBER };
+                (reply.address, reply.seen) = (row.address.clone(), row.seen);
+            }
+        } else {
+            reply.standing = match state.former(asked) {
+                Some(Former::Recovered) => identity_check::RECOVERED,
+                Some(Former::Restored) => identity_check::RESTORED,
+                None => identity_check::UNKNOWN,
+            };
+        }
+        Ok(Response::new(reply))
+    }
+
+    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
+        let JoinRequest { address, ticket, format } = request.into_inner();
+        if ticket.len() != 16 || address.is_empty() || address.len() > ADDRESS_BYTES_MAX {
+            let message = format!(
+                "a request to join the cluster must contain a `ticket` (a random 16-byte ID) and the node's `address` \
+                 of 1 to {ADDRESS_BYTES_MAX} bytes"
+            );
+            return Err(ApiError::invalid(message).into());
+        }
+        let written = self.0.host.formats().written();
+        if format < written {
+            let message = format!(
+                "the cluster writes storage format {written}, but this node reads only formats up to {format}; \
+                 upgrade this node"
+            );
+            return Err(ApiError::invalid(message).into());
+        }
+        let state = self.0.meta.state();
+        let Some(cluster) = state.cluster() else {
+            return Err(ApiError::unavailable("the cluster is still being initialised; try again").into());
+        };
+        let outcome = rebalancer::propose(&self.0, MetaCommand::Join(meta::Join { address, ticket })).await?;
+        let cluster = cluster.to_be_bytes().to_vec().into();
+        Ok(Response::new(JoinReply { cluster, node: outcome.node, shards: state.replicas().len() as u32 }))
+    }
+
+    async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeReply>, Status> {
+        let entry = request.into_inner().entry;
+        let entry = meta::Entry::decode(entry).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let command = entry.command.ok_or_else(|| ApiError::invalid("the proposed log entry contains no command"))?;
+        if !is_for_any_node(&command) {
+            let message = "this change to the cluster metadata cannot be forwarded from another node; only the \
+                leader of the metadata group may make it";
+            return Err(ApiError::invalid(message).into());
+        }
+        let outcome = self.0.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, 0))?;
+        Ok(Response::new(ProposeReply { outcome: outcome.encode_to_vec().into() }))
+    }
+
+    async fn members(&self, request: Request<MembersRequest>) -> Result<Response<MembersReply>, Status> {
+        let MembersRequest { shard, fresh, accounts } = request.into_inner();
+        let accounts = accounts_in(&accounts)?;
+        let found = directory::here(&self.0, ShardId(shard), &accounts, fresh).await?;
+        Ok(Response::new(MembersReply { accounts: found.into_iter().map(directory::members_out).collect() }))
+    }
+
+    async fn numbers(&self, request: Request<NumbersRequest>) -> Result<Response<NumbersReply>, Status> {
+        Ok(Response::new(numbers::here(&self.0, request.into_inner()).await?))
+    }
+
+    async fn find_payers(&self, request: Request<FindPayersRequest>) -> Result<Response<FindPayersReply>, Status> {
+        Ok(Response::new(payer_search::here(&self.0, request.into_inner()).await?))
+    }
+
+    async fn roots(&self, request: Request<RootsRequest>) -> Result<Response<RootsPart>, Status> {
+        let request = request.into_inner();
+        let (roots, cycle) = (accounts_in(&request.roots)?, CycleId::from_ordinal(request.cycle));
+        let after = accounts_in(Some(request.after).filter(|after| !after.is_empty()).as_slice())?.pop();
+        let RootsRequest { details, counts_plain, counts_only, .. } = request;
+        let page = (request.most > 0).then_some(Page { after, most: request.most as usize, search: request.search });
+        let asked =
+            RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain, counts_only };
+        let freshness = request.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
+        let part = roster::here(&self.0, ShardId(request.shard), &asked, freshness).await?;
+        Ok(Response::new(roster::part_out(part)))
+    }
+
+    async fn describe(&self, request: Request<DescribeRequest>) -> Result<Response<DescribeReply>, Status> {
+        let shard = request.into_inner().shard;
+        shard_client::replica(&self.0, ShardId(shard))?;
+        let busy =
+            || ApiError::unavailable(format!("the replica of shard {shard} on this node is busy; try another node"));
+        let status = cluster::shard_here(&self.0, shard).await.ok_or_else(busy)?;
+        Ok(Response::new(DescribeReply { status: status.encode_to_vec().into() }))
+    }
+
+    async fn contents(&self, request: Request<ContentsRequest>) -> Result<Response<BoxStream<ContentsPart>>, Status> {
+        let ids = request.into_inner().ids;
+        if ids.len() > contents::ASKED_MAX {
+            let (asked, max) = (ids.len(), contents::ASKED_MAX);
+            return Err(ApiError::invalid(format!(
+                "the request asks for {asked} bills and archive pages, but the limit is {max}"
+            ))
+            .into());
+        }
+        let ids = ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<_>, ApiError>>()?;
+        let found = contents::stream_from_here(self.0.resources.clone(), ids);
+        let parts = found.flat_map(|(id, content)| {
+            let id = bytes::Bytes::copy_from_slice(&id.to_bytes());
+            let part = move |(bytes, last)| Ok(ContentsPart { id: id.clone(), bytes, last });
+            stream::iter(contents::parts(content).map(part))
+        });
+        Ok(Response::new(parts.boxed()))
+    }
+
+    async fn completeness(&self, request: Request<CompletenessRequest>) -> Result<Response<CompletenessReply>, Status> {
+        let shard = self.0.shards.get(ShardId(request.into_inner().shard));
+        let missing = shard.and_then(|shard| shard.completeness().lost());
+        Ok(Response::new(CompletenessReply { missing }))
+    }
+
+    async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<ExecuteReply>, Status> {
+        let ExecuteRequest { shard: id, commands } = request.into_inner();
+        let commands = match codec::decode_entry(&commands).map_err(ApiError::invalid)? {
+            Entry::Commands { commands, .. } => commands,
+            Entry::Usage { .. } | Entry::NotedUsage { .. } => {
+                return Err(ApiError::invalid(
+                    "this internal call accepts only commands, not usage records; send usage with a push call",
+                )
+                .into());
+            }
+        };
+        epochs::check(&self.0, &commands).await?;
+        let shard = shard_client::replica(&self.0, ShardId(id))?;
+        let epoch = self.0.meta.state().epoch();
+        let done = async {
+            let AppliedProposal { outcome, position } = shard.propose(&commands, Proposer::Caller).await?;
+            payment_recall::repeat_refused(&self.0, &shard, &commands, (outcomes_of(&outcome)?, position)).await
+        };
+        let (outcomes, position) = done.await.map_err(|error| ApiError::of_group(error, id, epoch))?;
+        let outcome = codec::encode_outcome(&Outcome::Commands(outcomes)).into();
+        Ok(Response::new(ExecuteReply { outcome, index: position.index, term: position.term }))
+    }
+
+    async fn stage_blob(&self, request: Request<StageBlobRequest>) -> Result<Response<StageBlobReply>, Status> {
+        let StageBlobRequest { hash, json } = request.into_inner();
+        let hash: Hash = hash.as_ref().try_into().map_err(|_| ApiError::invalid("a hash must be 32 bytes long"))?;
+        if json.len() > DOCUMENT_BYTES_MAX {
+            let message = format!("the document has {} bytes, but the limit is {DOCUMENT_BYTES_MAX}", json.len());
+            return Err(ApiError::invalid(message).into());
+        }
+        blobs::keep(&self.0, vec![(hash, json)]).await?;
+        Ok(Response::new(StageBlobReply {}))
+    }
+
+    async fn transfer_leadership(
+        &self,
+        request: Request<TransferLeadershipRequest>,
+    ) -> Result<Response<TransferLeadershipReply>, Status> {
+        let TransferLeadershipRequest { shard, to } = request.into_inner();
+        let group = shard_client::replica(&self.0, ShardId(shard))?.group().clone();
+        let transferred = group.transfer_leader(NodeId(to), LEADER_TRANSFER_TIMEOUT).await;
+        transferred.map_err(|error| ApiError::of_group(error, shard, 0))?;
+        Ok(Response::new(TransferLeadershipReply {}))
+    }
+}

@@ -1,0 +1,127 @@
+//! The documents service: jobs that apply catalogues, hierarchies and contracts, and the calls that read them back.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::rpc::documents::Documents;
+use reckoner_sdk::proto::{
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
+    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
+    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
+    PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+};
+use tonic::{Request, Response, Status};
+
+use super::accounts::AccountReader;
+use super::catalogue::CatalogueReader;
+use super::import;
+use super::jobs;
+use super::sign_up;
+use super::texts;
+use crate::api::invoicing::overview;
+use crate::gate::caller;
+use crate::routing::context::Context;
+
+/// The service of documents.
+pub struct DocumentsService(pub Arc<Context>);
+
+impl Documents for DocumentsService {
+    async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(jobs::start(&self.0, &caller, request).await?))
+    }
+
+    async fn apply_text(&self, request: Request<ApplyTextRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, ApplyTextRequest { text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
+        let documents = texts::all(&self.0, text).await?;
+        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+    }
+
+    async fn effect(&self, request: Request<EffectRequest>) -> Result<Response<EffectReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(overview::effect(&self.0, &caller, request).await?))
+    }
+
+    async fn list_jobs(&self, _request: Request<ListJobsRequest>) -> Result<Response<ListJobsReply>, Status> {
+        Ok(Response::new(jobs::list(&self.0).await?))
+    }
+
+    async fn put_catalogue(&self, request: Request<PutCatalogueRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, PutCatalogueRequest { name, text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
+        let documents = texts::one(&self.0, text, "Catalogue", "name", name).await?;
+        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+    }
+
+    async fn put_contract(&self, request: Request<PutDocumentRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, PutDocumentRequest { customer, text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
+        let documents = texts::one(&self.0, text, "Contract", "customer", customer).await?;
+        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+    }
+
+    async fn put_customer(&self, request: Request<PutDocumentRequest>) -> Result<Response<PutCustomerReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        let _room = texts::room(&self.0, &request.text)?;
+        Ok(Response::new(sign_up::one(&self.0, &caller, request).await?))
+    }
+
+    async fn sign_up(&self, request: Request<ApplyTextRequest>) -> Result<Response<SignUpReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        let _room = texts::room(&self.0, &request.text)?;
+        Ok(Response::new(sign_up::many(&self.0, &caller, request).await?))
+    }
+
+    async fn import(&self, request: Request<ImportRequest>) -> Result<Response<SignUpReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(import::run(&self.0, &caller, request).await?))
+    }
+
+    async fn move_account(&self, request: Request<MoveAccountRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(match texts::transfer(&self.0, &caller, &request).await? {
+            Some(document) => jobs::run(&self.0, &caller, request.job, vec![document], request.wait_ms).await?,
+            None => JobReply { state: "done".to_owned(), steps: Vec::new(), job: request.job },
+        }))
+    }
+
+    async fn job(&self, request: Request<JobRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(jobs::wait(&self.0, &caller, request).await?))
+    }
+
+    async fn list_accounts(
+        &self,
+        request: Request<ListAccountsRequest>,
+    ) -> Result<Response<ListAccountsReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(AccountReader(&self.0).list(&caller, request).await?))
+    }
+
+    async fn show_account(&self, request: Request<ShowAccountRequest>) -> Result<Response<ShowAccountReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(AccountReader(&self.0).show(&caller, request).await?))
+    }
+
+    async fn show_documents(&self, request: Request<DocumentsRequest>) -> Result<Response<DocumentsReply>, Status> {
+        Ok(Response::new(AccountReader(&self.0).documents(request.into_inner()).await?))
+    }
+
+    async fn list_catalogues(
+        &self,
+        request: Request<ListCataloguesRequest>,
+    ) -> Result<Response<ListCataloguesReply>, Status> {
+        Ok(Response::new(CatalogueReader(&self.0).list(request.into_inner()).await?))
+    }
+
+    async fn show_catalogue(
+        &self,
+        request: Request<ShowCatalogueRequest>,
+    ) -> Result<Response<ShowCatalogueReply>, Status> {
+        Ok(Response::new(CatalogueReader(&self.0).show(request.into_inner()).await?))
+    }
+
+    async fn blob(&self, request: Request<BlobRequest>) -> Result<Response<BlobReply>, Status> {
+        Ok(Response::new(CatalogueReader(&self.0).blob(request.into_inner()).await?))
+    }
+}

@@ -1,0 +1,65 @@
+//! Adds one account to a customer. It is applied as a partial hierarchy, which leaves all other accounts as they are.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest, Document};
+use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
+use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::{CycleId, Timestamp};
+
+use super::{jobs, texts};
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::gate::caller::{self, Caller};
+use crate::routing::context::Context;
+
+const JOB_WAIT_MS: u32 = 20_000;
+
+/// Adds the account, and returns once it can take usage.
+pub async fn add(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: AddAccountRequest,
+) -> Result<AddAccountReply, ApiError> {
+    let (root, id) = (wire::account_in(&request.customer)?, wire::account_in(&request.id)?);
+    let payer = (!request.payer.is_empty()).then(|| wire::account_in(&request.payer)).transpose()?;
+    let group = (!request.group.is_empty()).then(|| wire::group_in(&request.group)).transpose()?;
+
+    let _turn = context.customer_locks.lock(&root).await;
+    let hierarchy = wire::read_of(context, &root, None).await?.1.view.hierarchy(&root)?;
+    let payer = payer.unwrap_or_else(|| hierarchy.payer_of(&root, CycleId::LAST).unwrap_or(&root).clone());
+    let verdict = if hierarchy.account(&id).is_some() { "same" } else { "created" };
+    let reply = AddAccountReply { verdict: verdict.to_owned(), id: request.id, payer: payer.to_string() };
+    let from = request.from_ns.map(Timestamp);
+    let joins = from.unwrap_or_else(|| caller::now(context));
+    hierarchy.check_before_end("the new account", hierarchy.calendar.local(joins))?;
+    let row = AccountDocument { id, payer: Some(payer), group, from, until: None, since: None };
+    let json = texts::on_worker(context, move || partial_document(&hierarchy, row)).await?.canonical().into();
+
+    // A repeated request runs the job too, because the first one may not have reached the account directory yet.
+    let document = Document { kind: "Hierarchy".to_owned(), json, source: format!("account {}", reply.id) };
+    if jobs::run(context, caller, String::new(), vec![document], JOB_WAIT_MS).await?.state != "done" {
+        let message = "the account is still being added; send the same request again to get the result".to_owned();
+        return Err(ApiError::Unknown { message });
+    }
+    Ok(reply)
+}
+
+fn partial_document(hierarchy: &Hierarchy, row: AccountDocument) -> Result<HierarchyDocument, Refusal> {
+    if let Some(known) = hierarchy.account(&row.id) {
+        let is_same = Some(hierarchy.payer_at(known, CycleId::LAST)) == row.payer.as_ref()
+            && hierarchy.group_at(known, CycleId::LAST) == row.group.as_ref()
+            && known.periods().map_or(row.from.is_none(), |periods| periods == [row.period()]);
+        if !is_same {
+            let detail = format!(
+                "customer '{}' already has account '{}', with another payer, group or membership period; to change \
+                 the account, apply a hierarchy with `partial: true`",
+                hierarchy.root, row.id
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+    }
+    let groups = Vec::from_iter(row.group.clone());
+    Ok(HierarchyDocument { partial: true, groups, accounts: vec![row], ..hierarchy.document(None) })
+}

@@ -1,0 +1,178 @@
+//! The offboarding service, which ends, deletes and erases customers. Each call applies one command and then does
+//! follow-up work that is safe to repeat, so repeating an interrupted call completes it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckoner_sdk::proto::rpc::offboarding::Offboarding;
+use reckoner_sdk::proto::{
+    DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, RemovalReply,
+};
+use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::billing::bill::FIRST_MACHINE;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Done};
+use reckoner_shard::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+use tokio::time::{Instant, sleep};
+use tonic::{Request, Response, Status};
+
+use super::retained_data;
+use crate::api::admin::access::AccessService;
+use crate::api::invoicing::bills::deadline_of;
+use crate::api::invoicing::{close, issued};
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::gate::caller::{self, Caller};
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+
+/// Serves the calls of `offboarding.proto`.
+pub struct OffboardingService(pub Arc<Context>);
+
+impl Offboarding for OffboardingService {
+    async fn end(&self, request: Request<EndCustomerRequest>) -> Result<Response<EndCustomerReply>, Status> {
+        let (deadline, request) = (deadline_of(request.metadata()), request.into_inner());
+        let (root, action) = (wire::account_in(&request.customer)?, action_in(&request)?);
+        Ok(Response::new(end(&self.0, &root, action, deadline).await?))
+    }
+
+    async fn delete(&self, request: Request<DeleteCustomerRequest>) -> Result<Response<RemovalReply>, Status> {
+        let (deadline, (caller, request)) = (deadline_of(request.metadata()), caller::split(request)?);
+        Ok(Response::new(remove(&self.0, &caller, &request.customer, OffboardingAction::Delete, deadline).await?))
+    }
+
+    async fn erase(&self, request: Request<EraseCustomerRequest>) -> Result<Response<RemovalReply>, Status> {
+        let (deadline, (caller, request)) = (deadline_of(request.metadata()), caller::split(request)?);
+        Ok(Response::new(remove(&self.0, &caller, &request.customer, OffboardingAction::Erase, deadline).await?))
+    }
+}
+
+fn action_in(request: &EndCustomerRequest) -> Result<OffboardingAction, ApiError> {
+    match (request.on.as_str(), request.withdraw) {
+        ("", false) => Ok(OffboardingAction::EndNow),
+        ("", true) => Ok(OffboardingAction::WithdrawEnd),
+        (_, true) => Err(ApiError::invalid("`on` and `withdraw` cannot be combined; to move an end, send only `on`")),
+        (on, false) => {
+            let day = on.parse::<Timestamp>().ok().filter(|at| at.0 % DAY == 0);
+            let invalid =
+                || ApiError::invalid(format!("'{on:.40}' is not a valid end date; use a date such as 2026-12-11"));
+            Ok(OffboardingAction::EndOn(Day::of(day.ok_or_else(invalid)?)))
+        }
+    }
+}
+
+async fn view_of(context: &Arc<Context>, root: &AccountId) -> Result<Arc<View>, ApiError> {
+    Ok(wire::read_of(context, root, None).await?.1.view)
+}
+
+/// Applies the action once the bills that are being computed for the customer are issued.
+async fn execute(
+    context: &Arc<Context>,
+    root: &AccountId,
+    action: OffboardingAction,
+    deadline: Instant,
+) -> Result<Done, ApiError> {
+    // An older node could not decode the log entry.
+    if close::read_upgraded(context, root, deadline).await?.view.machine == FIRST_MACHINE {
+        return Err(ApiError::unavailable(
+            "this request needs every node to run this release; finish the upgrade first",
+        ));
+    }
+    let command = [Command::Offboard(OffboardingRequest { root: root.clone(), action })];
+    loop {
+        let (_, mut outcomes, _) = shard_client::execute_in(context, slot_of(root.as_str()), &command).await?;
+        match outcomes.pop().ok_or_else(|| ApiError::unavailable("the shard returned no result"))? {
+            CommandOutcome::Done(done) => return Ok(done),
+            CommandOutcome::Refused(own) if own.reason == Reason::CloseOldestFirst && Instant::now() < deadline => {
+                sleep(close::LOOK_INTERVAL).await;
+            }
+            CommandOutcome::Refused(refusal) => return Err(refusal.into()),
+        }
+    }
+}
+
+async fn end(
+    context: &Arc<Context>,
+    root: &AccountId,
+    action: OffboardingAction,
+    deadline: Instant,
+) -> Result<EndCustomerReply, ApiError> {
+    let open = view_of(context, root).await?.cycles(root)?.open;
+    execute(context, root, action, deadline).await?;
+    let view = view_of(context, root).await?;
+    let cycles = view.cycles(root)?;
+    let Some((day, last)) = cycles.ends_on.zip(cycles.last()) else {
+        return Ok(EndCustomerReply { state: "active".to_owned(), ..EndCustomerReply::default() });
+    };
+    let reply = |state: &str, bills| EndCustomerReply {
+        state: state.to_owned(),
+        ends_on: day.date().to_string(),
+        last_cycle: last.to_string(),
+        bills,
+    };
+    if action != OffboardingAction::EndNow && !cycles.has_ended() && cycles.calendar.local(view.stamp) < day {
+        return Ok(reply("scheduled", Vec::new()));
+    }
+
+    let mut bills = Vec::new();
+    for cycle in (open.min(last).ordinal()..=last.ordinal()).filter_map(CycleId::from_ordinal) {
+        if close::one(context, root, cycle, deadline).await?.state != "issued" {
+            return Ok(reply("closing", bills));
+        }
+        for bill in issued::of_cycle(context, &*view_of(context, root).await?, root, cycle).await? {
+            bills.push(issued::summary(context, root, &bill).await?);
+        }
+    }
+    Ok(reply("ended", bills))
+}
+
+/// Deletes or erases a customer.
+async fn remove(
+    context: &Arc<Context>,
+    caller: &Caller,
+    customer: &str,
+    action: OffboardingAction,
+    deadline: Instant,
+) -> Result<RemovalReply, ApiError> {
+    let root = wire::account_in(customer)?;
+    let done = execute(context, &root, action, deadline).await?;
+    let links = AccessService(context.clone()).revoke_links_of(caller, customer).await?.len() as u32;
+    let view = view_of(context, &root).await?;
+    release_accounts(context, &view, &root).await?;
+
+    let verdict = match action {
+        _ if done == Done::Unchanged && links == 0 => "same",
+        OffboardingAction::Delete => "deleted",
+        _ => "erased",
+    };
+    let payment_methods = if let Done::Count(count) = done { count } else { 0 };
+    let remains = retained_data::list(context, &view, &root);
+    Ok(RemovalReply { verdict: verdict.to_owned(), payment_methods, links, remains })
+}
+
+/// Removes the accounts of a deleted customer from the directory, which is spread over all shards.
+async fn release_accounts(context: &Arc<Context>, view: &View, root: &AccountId) -> Result<(), ApiError> {
+    let accounts = view.slot(slot_of(root.as_str())).map(|data| data.deleted_accounts(root)).unwrap_or_default();
+    let mut by_shard: BTreeMap<ShardId, Vec<Command>> = BTreeMap::new();
+    for account in accounts.into_iter().filter(|account| *account != root) {
+        let command = Command::PutDirectory { account: account.clone(), root: root.clone(), periods: Vec::new() };
+        by_shard.entry(shard_client::shard_of(context, slot_of(account.as_str()))?).or_default().push(command);
+    }
+    for (shard, commands) in by_shard {
+        for entry in commands.chunks(COMMANDS_MAX) {
+            for outcome in shard_client::execute(context, shard, entry).await?.0 {
+                // A conflict means that the account was released before and is now a customer of its own.
+                if let CommandOutcome::Refused(refusal) = outcome
+                    && refusal.reason != Reason::VersionConflict
+                {
+                    return Err(refusal.into());
+                }
+            }
+        }
+    }
+    Ok(())
+}

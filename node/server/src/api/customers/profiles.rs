@@ -1,0 +1,123 @@
+//! The profiles service: sign-ups, profile changes and customer search.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::rpc::profiles::Profiles;
+use reckoner_sdk::proto::{
+    self, CreateCustomerRequest, ImportCustomersRequest, ListAccountsReply, ListAccountsRequest, ProfileReply,
+    SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequest,
+};
+use reckoner_sdk::wire::profiles::{change_in, profile_out};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::problem::Problem;
+use reckoner_shard::base::profile::ProfileChange;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+use tonic::{Request, Response, Status};
+
+use super::accounts::AccountReader;
+use super::{import, texts};
+use crate::api::wire;
+use crate::apply::{job, recipient};
+use crate::base::error::ApiError;
+use crate::gate::caller::{self, Caller};
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+
+/// Each word of a query is compared with every customer.
+const QUERY_BYTES_MAX: usize = 300;
+
+pub struct ProfilesService(pub Arc<Context>);
+
+impl Profiles for ProfilesService {
+    async fn create(&self, request: Request<CreateCustomerRequest>) -> Result<Response<ProfileReply>, Status> {
+        let (caller, row) = caller::split(request)?;
+        let root = wire::account_in(&row.customer)?;
+        let verdict = if import::one(&self.0, &caller, row).await? { "created" } else { "same" };
+        Ok(Response::new(self.reply(&root, verdict).await?))
+    }
+
+    async fn import(&self, request: Request<ImportCustomersRequest>) -> Result<Response<SignUpReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(import::many(&self.0, &caller, request).await?))
+    }
+
+    async fn show(&self, request: Request<ShowProfileRequest>) -> Result<Response<proto::CustomerProfile>, Status> {
+        let ShowProfileRequest { customer, freshness } = request.into_inner();
+        let root = wire::account_in(&customer)?;
+        let (_, read) = wire::read_of(&self.0, &root, freshness).await?;
+        Ok(Response::new(profile_out(&root, read.view.profile(&root).map_err(ApiError::from)?)))
+    }
+
+    async fn update(&self, request: Request<UpdateProfileRequest>) -> Result<Response<ProfileReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(self.change(&caller, request).await?))
+    }
+
+    async fn search(&self, request: Request<SearchCustomersRequest>) -> Result<Response<ListAccountsReply>, Status> {
+        let (caller, SearchCustomersRequest { query, page_size, page_token }) = caller::split(request)?;
+        if query.len() > QUERY_BYTES_MAX {
+            return Err(ApiError::invalid(format!("`query` exceeds {QUERY_BYTES_MAX} bytes; use fewer words")).into());
+        }
+        if !query.is_empty() {
+            import::check_upgraded(&self.0).await?;
+        }
+        let page = ListAccountsRequest { page_size, page_token, ..ListAccountsRequest::default() };
+        Ok(Response::new(AccountReader(&self.0).search(&caller, page, &query).await?))
+    }
+}
+
+impl ProfilesService {
+    async fn change(&self, caller: &Caller, request: UpdateProfileRequest) -> Result<ProfileReply, ApiError> {
+        import::check_kind(caller, "Hierarchy")?;
+        let (root, change) = (wire::account_in(&request.customer)?, change_in(request)?);
+        let (_, read) = wire::read_of(&self.0, &root, None).await?;
+        self.check_change(&read.view, &root, &change).await?;
+        import::check_upgraded(&self.0).await?;
+
+        let command = Command::UpdateProfile { root: root.clone(), change: change.into() };
+        let (_, mut outcomes, _) = shard_client::execute_in(&self.0, slot_of(root.as_str()), &[command]).await?;
+        let mut reply = match outcomes.pop() {
+            Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
+            Some(CommandOutcome::Done(Done::Unchanged)) => self.reply(&root, "same").await?,
+            _ => self.reply(&root, "changed").await?,
+        };
+        if read.view.hierarchy(&root)?.payers().iter().any(|payer| *payer != root) {
+            reply.warnings.push(format!(
+                "the profile appears only on bills whose payer is '{root}'; set the details of other payers in the \
+                 contract's `bill_to`"
+            ));
+        }
+        Ok(reply)
+    }
+
+    /// Rejects invalid values, and the removal of a detail that the customer's e-invoices need.
+    async fn check_change(&self, view: &View, root: &AccountId, change: &ProfileChange) -> Result<(), ApiError> {
+        let (before, hierarchy, contracts) = (view.profile(root)?, view.hierarchy(root)?, view.contracts(root)?);
+        let after = before.changed(change)?;
+        let catalogue = job::newest_catalogue(&self.0, hierarchy.catalogue.as_str()).await?;
+        let Some(catalogue) = catalogue.filter(|catalogue| catalogue.e_invoice_issuer.is_some()) else { return Ok(()) };
+        texts::on_worker(&self.0, move || {
+            let contract = contracts.last().and_then(|version| ContractDocument::from_json(&version.document).ok());
+            let error_with = |profile| {
+                let problems =
+                    recipient::check_contract(contract.clone()?, profile, Some(&catalogue), Some(&hierarchy));
+                problems.into_iter().find(Problem::is_error)
+            };
+            // An incomplete profile can be completed in steps.
+            let Some(problem) = error_with(&after).filter(|_| error_with(&before).is_none()) else { return Ok(()) };
+            Err(Refusal::new(Reason::InvalidValue, Problem { path: Vec::new(), ..problem }.to_string()))
+        })
+        .await
+    }
+
+    /// Reads through the client, because a redirect would make the caller repeat a request that has taken effect.
+    async fn reply(&self, root: &AccountId, verdict: &str) -> Result<ProfileReply, ApiError> {
+        let request = ShowProfileRequest { customer: root.to_string(), freshness: None };
+        let profile = self.0.client.show_profile(request).await.map_err(ApiError::of_client)?;
+        Ok(ProfileReply { verdict: verdict.to_owned(), profile: Some(profile), warnings: Vec::new() })
+    }
+}

@@ -1,0 +1,159 @@
+//! Customers that sign up, one or many in a call. What a document leaves out stays as it is, and a new customer's first
+//! cycle is this month; so the same call means the same tomorrow, and takes no account away that came meanwhile.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_files::documents::{Draft, JOB_DOCUMENTS_MAX};
+use reckoner_sdk::proto::{
+    ApplyTextRequest, Document, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpVerdict,
+};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use serde_json::{Value, json};
+
+use super::jobs;
+use super::texts;
+use crate::api::wire;
+use crate::base::error::{ApiError, refusal_out};
+use crate::gate::caller::{self, Caller};
+use crate::routing::context::Context;
+
+/// Customers that are looked up at once.
+const LOOKUPS_AT_ONCE: usize = 32;
+
+/// Lines of many have no way to be asked for later, so their jobs are waited for as long as a call may take.
+const BULK_WAIT_MS: u32 = 45_000;
+
+/// A customer's document, ready for a job.
+struct Candidate {
+    customer: String,
+    document: Document,
+    /// Its hierarchy before; absent where it is new.
+    before: Option<Value>,
+}
+
+/// Signs one customer up.
+pub async fn one(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: PutDocumentRequest,
+) -> Result<PutCustomerReply, ApiError> {
+    let PutDocumentRequest { customer, text, job, wait_ms } = request;
+    let draft = texts::on_worker(context, move || texts::draft(texts::BODY, &text)).await?;
+    let candidate = prepare(context, customer.clone(), draft).await?;
+    let done = jobs::run(context, caller, job, vec![candidate.document.clone()], wait_ms).await?;
+    if done.state != "done" {
+        return Ok(PutCustomerReply { verdict: done.state, job: done.job, hierarchy: None });
+    }
+    let listed =
+        context.client.list_accounts(ListAccountsRequest { customer, page_size: 1, ..Default::default() }).await;
+    let hierarchy = listed.map_err(ApiError::of_client)?.customers.pop();
+    Ok(PutCustomerReply { verdict: verdict(context, &candidate).await?.to_owned(), job: done.job, hierarchy })
+}
+
+/// Signs up the customer of each line. A line that is refused holds no other up.
+pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextRequest) -> Result<SignUpReply, ApiError> {
+    let ApplyTextRequest { text, job, .. } = request;
+    let (granted, drafts) = (caller.clone(), texts::on_worker(context, move || drafts_of(&text)).await?);
+    let prepared = stream::iter(drafts).map(|(line, customer, draft)| {
+        let (context, draft) = (context.clone(), granted.check_customer(&customer).and(draft));
+        async move {
+            let candidate = async { prepare(&context, customer.clone(), draft?).await }.await;
+            Ok::<_, ApiError>((SignUpVerdict { line, customer, ..SignUpVerdict::default() }, split_refusal(candidate)?))
+        }
+    });
+    let (mut verdicts, mut candidates): (Vec<_>, Vec<_>) =
+        prepared.buffered(LOOKUPS_AT_ONCE).try_collect::<Vec<_>>().await?.into_iter().unzip();
+
+    // A job is refused as a whole, so it is halved until the lines that are refused stand alone.
+    let mut parts: Vec<Vec<usize>> = vec![(0..candidates.len()).filter(|at| candidates[*at].is_ok()).collect()];
+    while let Some(mut part) = parts.pop().filter(|part| !part.is_empty()) {
+        let documents = part.iter().flat_map(|at| &candidates[*at]).map(|own| own.document.clone()).collect();
+        let id = if job.is_empty() { String::new() } else { format!("{job}.{}.{}", part[0], part.len()) };
+        match split_refusal(jobs::run(context, caller, id, documents, BULK_WAIT_MS).await)? {
+            Ok(reply) if reply.state == "done" => (),
+            Ok(_) => {
+                return Err(ApiError::Unknown {
+                    message: "the job that signs up these customers is still running; send the same request again \
+                        to get its result"
+                        .to_owned(),
+                });
+            }
+            Err(refusal) if part.len() == 1 => candidates[part[0]] = Err(refusal),
+            Err(_) => parts.extend([part.split_off(part.len() / 2), part]),
+        }
+    }
+
+    for (own, candidate) in verdicts.iter_mut().zip(&candidates) {
+        own.refusal = candidate.as_ref().err().map(refusal_out);
+        own.verdict =
+            if let Ok(candidate) = candidate { verdict(context, candidate).await? } else { "refused" }.to_owned();
+    }
+    Ok(SignUpReply { customers: verdicts, refused: candidates.iter().filter(|own| own.is_err()).count() as u32 })
+}
+
+/// Number, customer and document of a line.
+type Line = (u32, String, Result<Draft, Refusal>);
+
+fn drafts_of(text: &[u8]) -> Result<Vec<Line>, Refusal> {
+    let lines = (1..).zip(text.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.trim_ascii().is_empty());
+    if lines.clone().count() > JOB_DOCUMENTS_MAX {
+        return Err(Refusal::new(
+            Reason::BatchTooLarge,
+            format!("the request has more than {JOB_DOCUMENTS_MAX} lines; split it into smaller requests"),
+        ));
+    }
+    let mut seen = BTreeSet::new();
+    let read = |(number, line)| {
+        let draft = texts::draft(&format!("line {number}"), line);
+        let customer = draft.as_ref().ok().and_then(|draft| draft.text("customer")).unwrap_or_default().to_owned();
+        let wrong = |why: &str| Err(Refusal::new(Reason::InvalidDocument, why));
+        let draft = match draft {
+            Ok(_) if customer.is_empty() => wrong("the line has no `customer` field"),
+            Ok(_) if !seen.insert(customer.clone()) => {
+                wrong("this customer already appears on an earlier line; use one line per customer")
+            }
+            draft => draft,
+        };
+        (number, customer, draft)
+    };
+    Ok(lines.map(read).collect())
+}
+
+/// Tells what concerns one line for good from what concerns the call.
+fn split_refusal<T>(result: Result<T, ApiError>) -> Result<Result<T, Refusal>, ApiError> {
+    match result {
+        Ok(done) => Ok(Ok(done)),
+        Err(ApiError::Refused(refusal)) if !refusal.reason.heals() => Ok(Err(refusal)),
+        Err(ApiError::Invalid { message }) => Ok(Err(Refusal::new(Reason::InvalidDocument, message))),
+        Err(error) => Err(error),
+    }
+}
+
+async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Result<Candidate, ApiError> {
+    let before = hierarchy_of(context, &customer).await?;
+    let defaults = before.clone().unwrap_or_else(|| json!({ "cycles": { "first": caller::now(context).cycle() } }));
+    texts::on_worker(context, move || {
+        let document = texts::complete(draft, "Hierarchy", ("customer", &customer), defaults)?;
+        Ok(Candidate { customer, document, before })
+    })
+    .await
+}
+
+async fn verdict(context: &Context, candidate: &Candidate) -> Result<&'static str, ApiError> {
+    Ok(match &candidate.before {
+        None => "created",
+        before if *before == hierarchy_of(context, &candidate.customer).await? => "same",
+        Some(_) => "changed",
+    })
+}
+
+/// A customer's hierarchy as it stands, wherever its shard is.
+async fn hierarchy_of(context: &Context, customer: &str) -> Result<Option<Value>, ApiError> {
+    match context.client.documents(&wire::account_in(customer)?, None).await {
+        Ok(documents) => Ok(serde_json::from_slice(&documents.hierarchy).ok()),
+        Err(error) if error.reason() == Some(Reason::UnknownCustomer) => Ok(None),
+        Err(error) => Err(ApiError::of_client(error)),
+    }
+}

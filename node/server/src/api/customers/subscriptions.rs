@@ -1,0 +1,324 @@
+//! Subscriptions to plans. A request is priced by the fold that will bill it, and is then one entry of the customer's
+//! shard, which takes it only while the contract is the one that was priced.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_sdk::proto::{
+    ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
+    SubscriptionRequest as WireRequest,
+};
+use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::id::{AccountId, Currency};
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::billing::difference::after_refunds;
+use reckoner_shard::billing::fold::fold;
+use reckoner_shard::billing::input::{FoldError, FoldInput};
+use reckoner_shard::billing::plan_purchases::charged_ahead;
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::payer::Purchase;
+use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
+use reckoner_shard::contract::terms::Contract;
+use reckoner_shard::contract::timeline::timeline;
+use reckoner_shard::machine::amendment::{Amendment, SubscriptionRequest};
+use reckoner_shard::machine::command::{Command, Done};
+use reckoner_shard::pricing::catalogue::Catalogue;
+use tokio::time::sleep;
+
+use super::amendment::{check_may_amend, commit, newest_catalogue};
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::gate::caller::{self, Caller};
+use crate::replica::billing::{self, FoldScope, Source};
+use crate::routing::books;
+use crate::routing::context::Context;
+
+/// A request waits 5 s at most for the bill of the change before it.
+const BILL_LOOKS_MAX: u32 = 100;
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What a request costs, in the currency of its payer's bill.
+struct Preview {
+    due: Money,
+    estimates: [Money; 2],
+    currency: Currency,
+    payer: Option<AccountId>,
+}
+
+/// Starts, changes or ends a subscription, or tells what that would cost.
+pub async fn change(
+    context: &Arc<Context>,
+    caller: &Caller,
+    wanted: WireRequest,
+) -> Result<SubscriptionReply, ApiError> {
+    let (root, kinds) = (wire::account_in(&wanted.customer)?, &caller.grant().documents);
+    check_may_amend(caller)?;
+    if wanted.after_payment && !kinds.is_empty() {
+        return Err(ApiError::forbidden(format!(
+            "{} is restricted to certain document kinds, so it cannot initiate payments",
+            caller.name()
+        )));
+    }
+    let expected: Option<Money> = field("expect", &wanted.expect, "an amount such as 40.00")?;
+    if wanted.after_payment && !wanted.dry_run {
+        await_purchase_bill(context, &root).await?;
+    }
+
+    let (reply, done) = commit(context, &root, || attempt(context, &root, &wanted, expected)).await?;
+    Ok(if done == Done::Bought { SubscriptionReply { verdict: "changed".to_owned(), ..reply } } else { reply })
+}
+
+/// The reply to a request, and the command that carries it out if there is anything to do.
+async fn attempt(
+    context: &Arc<Context>,
+    root: &AccountId,
+    wanted: &WireRequest,
+    expected: Option<Money>,
+) -> Result<(SubscriptionReply, Option<Command>), ApiError> {
+    let (amendment, reply, Preview { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
+
+    // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
+    let Some(from) = amendment.effective.map(Day::of) else {
+        return Ok((SubscriptionReply { verdict: "same".to_owned(), ..reply }, None));
+    };
+    if expected.is_some_and(|expected| expected != due) {
+        let detail = format!(
+            "the change would cost {} {}, not the expected {}; nothing was changed",
+            reply.due, reply.currency, wanted.expect
+        );
+        return Err(Refusal::new(Reason::VersionConflict, detail).into());
+    }
+    if wanted.dry_run {
+        return Ok((reply, None));
+    }
+
+    let (id, action) = (wanted.id.as_str().into(), wanted.action.as_str().into());
+    let purchase =
+        Purchase { id, action, from, due, currency, contract: amendment.document, replaces: amendment.replaces };
+    let (command, verdict) = match payer.filter(|_| wanted.after_payment && due > Money::ZERO) {
+        Some(payer) => {
+            (books::command(context, books::of_payer(root, &payer, PayerAction::Buy(purchase.into()))), "waiting")
+        }
+        None => {
+            let event = Some(Box::new(purchase.event()));
+            (Command::AmendContract { document: purchase.contract, replaces: purchase.replaces, event }, "changed")
+        }
+    };
+    Ok((SubscriptionReply { verdict: verdict.to_owned(), ..reply }, Some(command)))
+}
+
+/// What the change before gives back may pay this one, but is in the books only with its bill.
+async fn await_purchase_bill(context: &Arc<Context>, root: &AccountId) -> Result<(), ApiError> {
+    for _ in 0..BILL_LOOKS_MAX {
+        if !wire::read_of(context, root, None).await?.1.view.awaits_purchase_bill(root)? {
+            return Ok(());
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+    Err(ApiError::unavailable(format!(
+        "the bill for the previous subscription change of '{root}' is still being computed; try again"
+    )))
+}
+
+/// The course of a customer's subscriptions to plans.
+pub async fn list(
+    context: &Arc<Context>,
+    request: ListSubscriptionsRequest,
+) -> Result<ListSubscriptionsReply, ApiError> {
+    let root = wire::account_in(&request.customer)?;
+    let (_, read) = wire::read_of(context, &root, request.freshness).await?;
+    let (hierarchy, contracts) = (read.view.hierarchy(&root)?, read.view.contracts(&root)?);
+    let catalogue = newest_catalogue(context, &read.view, &hierarchy).await?;
+    let phases = workers::run(context.workers.as_ref(), move || {
+        let contract = contracts.last().map(|version| version.compile()).transpose()?;
+        Ok::<_, Refusal>(contract.map_or_else(Vec::new, |contract| phases(&contract, &catalogue, &hierarchy)))
+    });
+    Ok(ListSubscriptionsReply { phases: phases.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?? })
+}
+
+/// The contract with a request in it, the reply of a dry run, and what it costs.
+async fn prepare(
+    context: &Arc<Context>,
+    root: &AccountId,
+    wanted: &WireRequest,
+) -> Result<(Amendment, SubscriptionReply, Preview), ApiError> {
+    let (_, read) = wire::read_of(context, root, None).await?;
+    let (view, id) = (read.view, wanted.id.clone());
+    let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
+    let today = Timestamp(hierarchy.calendar.local(caller::now(context)).0.div_euclid(DAY) * DAY);
+    let day = day_in("from", &wanted.from)?.unwrap_or(today);
+    let (request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
+
+    // A day far ahead is priced from the newest cycle that counts.
+    let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
+    let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
+    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?;
+    let is_over = cycle < hierarchy.calendar.cycle_of(today);
+    let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
+    let priced = workers::run(context.workers.as_ref(), move || {
+        let amendment = view.amend(&root, &request, blobs.as_ref())?;
+        let row = view.root(&root)?.row();
+        let before = row.terms_with(row.contracts.last().map(|own| &*own.document), cycle, &catalogue)?;
+        let after = row.terms_with(Some(&amendment.document), cycle, &catalogue)?;
+        let preview = preview(&source, &catalogue, [before.as_ref(), after.as_ref()], (&id, day, cycle));
+        let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
+        let Preview { due, estimates, currency, .. } = preview;
+        let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
+        if is_paid_first && !(is_at_once && day == today) {
+            return Err(ApiError::invalid(
+                "`after_payment` can be used only if the subscription has `at_once` set (its fees are billed \
+                 immediately) and the change takes effect today",
+            ));
+        }
+        let late = (is_over && is_at_once)
+            .then(|| format!("cycle {cycle} has ended, so this subscription change is billed when that cycle closes"));
+        let reply = SubscriptionReply {
+            verdict: "planned".to_owned(),
+            effective: amendment.effective.map(|day| day.date().to_string()).unwrap_or_default(),
+            due: due.digits(currency),
+            currency: currency.to_string(),
+            cycle: cycle.to_string(),
+            estimate_before: estimates[0].digits(currency),
+            estimate_after: estimates[1].digits(currency),
+            phases: phases(&amendment.contract, &catalogue, &hierarchy)
+                .into_iter()
+                .filter(|own| own.id == id)
+                .collect(),
+            warnings: amendment.warnings.iter().map(ToString::to_string).chain(late).collect(),
+        };
+        Ok::<_, ApiError>((amendment, reply, preview))
+    });
+    priced.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+/// Folds a cycle under the contract before a request and under that after it.
+fn preview(
+    source: &Source,
+    newest: &Catalogue,
+    contracts: [Option<&Contract>; 2],
+    (id, day, cycle): (&str, Timestamp, CycleId),
+) -> Result<Preview, FoldError> {
+    let mut input = source.fold.input();
+    if cycle != source.fold.cycle {
+        input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
+    }
+    let subscriber = contracts[1].and_then(|own| own.plans().find(|(own, _)| own.id.as_str() == id));
+    let payer = subscriber.and_then(|(own, _)| input.hierarchy.payer_of(own.who.account(), cycle));
+    let exchange =
+        contracts[1].zip(payer).and_then(|(own, payer)| own.exchange(payer, cycle, &input.hierarchy.calendar));
+
+    let [before, after] = contracts.map(|contract| {
+        let input = FoldInput { contract, ..input.clone() };
+        let estimate = fold(&input)?.into_iter().find(|body| Some(&body.payer) == payer);
+        Ok((charged_ahead(&input, id, day)?, estimate.map_or(Money::ZERO, |body| body.payable)))
+    });
+    let (before, after): ((Money, Money), (Money, Money)) = (before?, after?);
+    let currency = exchange.map_or(input.catalogue.currency, |own| own.to);
+
+    // What refunds have paid back of this cycle's bills does not come back a second time.
+    let refunds =
+        source.earlier.iter().filter(|own| own.refund.is_some() && (own.cycle, Some(&own.payer)) == (cycle, payer));
+    let refunded = Money(refunds.map(|own| own.payable.0).sum());
+    let relief = |cost: Money| after_refunds(cost, refunded).map_or(0, |paid| paid.0 - cost.0);
+    let due = Money(after.0.0 - before.0.0 + relief(after.1) - relief(before.1));
+    Ok(Preview { due, estimates: [before.1, after.1], currency, payer: payer.cloned() })
+}
+
+fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {
+    let rows = contract.plans().flat_map(|(own, plan)| {
+        let phases = timeline(plan, &own.span, catalogue, &hierarchy.calendar).into_iter();
+        phases.filter(|phase| hierarchy.ends_on.is_none_or(|end| phase.span.from < end)).map(|phase| {
+            SubscriptionPhase {
+                id: own.id.to_string(),
+                account: own.who.account().to_string(),
+                plan: phase.plan.name.to_string(),
+                version: phase.plan.effective.date().to_string(),
+                seats: phase.seats.to_string(),
+                status: phase.status.name().to_owned(),
+                from: phase.span.from.date().to_string(),
+                to: phase
+                    .span
+                    .to
+                    .into_iter()
+                    .chain(hierarchy.ends_on)
+                    .min()
+                    .map(|to| to.date().to_string())
+                    .unwrap_or_default(),
+            }
+        })
+    });
+    rows.collect()
+}
+
+/// Reads a request. A field that its action does not know is refused, for somebody means something by it.
+fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionRequest, ApiError> {
+    let (id, action) = (wanted.id.clone(), wanted.action.as_str());
+    let text = |own: &String| Some(own.clone()).filter(|own| !own.is_empty());
+    let fields: [(&str, bool, &[&str]); 6] = [
+        ("plan", !wanted.plan.is_empty(), &["start", "change"]),
+        ("seats", !wanted.seats.is_empty(), &["start", "change"]),
+        ("settle", !wanted.settle.is_empty(), &["change", "cancel"]),
+        ("account", !wanted.account.is_empty(), &["start"]),
+        ("trial_until", !wanted.trial_until.is_empty(), &["start"]),
+        ("at_once", wanted.at_once, &["start"]),
+    ];
+    if let Some((name, _, actions)) =
+        fields.iter().find(|(_, is_given, actions)| *is_given && !actions.contains(&action))
+    {
+        return Err(ApiError::invalid(format!(
+            "`{name}` can be used only with {}, not with the action '{action:.32}'",
+            actions.join(" and ")
+        )));
+    }
+
+    let settle = text(&wanted.settle).map(|own| serde_json::from_value::<Settle>(own.into())).transpose();
+    let settle = settle.map_err(|_| ApiError::invalid("`settle` must be `time`, `difference`, `full` or `next`"))?;
+    let (plan, seats) = (text(&wanted.plan), text(&wanted.seats));
+    let status = match action {
+        "start" if plan.is_none() => return Err(ApiError::invalid("a plan is required to start a subscription")),
+        "start" => {
+            let account = text(&wanted.account).map(|own| wire::account_in(&own)).transpose()?;
+            let (trial_until, at_once) = (day_in("trial_until", &wanted.trial_until)?, wanted.at_once);
+            let own = SubscriptionDocument {
+                id,
+                account,
+                plan,
+                seats,
+                from: day,
+                at_once,
+                trial_until,
+                ..Default::default()
+            };
+            return Ok(SubscriptionRequest::Start(own));
+        }
+        "end" => return Ok(SubscriptionRequest::End(id, day)),
+        "change" => None,
+        "pause" => Some(SubscriptionStatus::Paused),
+        "resume" => Some(SubscriptionStatus::Active),
+        "reinstate" => Some(SubscriptionStatus::Reinstated),
+        "cancel" => Some(SubscriptionStatus::Cancelled),
+        _ => {
+            return Err(ApiError::invalid(
+                "`action` must be `start`, `change`, `pause`, `resume`, `cancel`, `reinstate` or `end`",
+            ));
+        }
+    };
+    Ok(SubscriptionRequest::Change(id, ChangeDocument { from: day, plan, seats, status, settle }))
+}
+
+fn day_in(name: &str, text: &str) -> Result<Option<Timestamp>, ApiError> {
+    field(name, if text.len() > 10 { "a time" } else { text }, "a date such as 2026-09-11")
+}
+
+/// What a field says; `None` where it is empty.
+fn field<T: std::str::FromStr>(name: &str, text: &str, form: &str) -> Result<Option<T>, ApiError> {
+    let read = |text: &str| {
+        text.parse()
+            .map_err(|_| ApiError::invalid(format!("'{text:.40}' is not a valid value for `{name}`; use {form}")))
+    };
+    Some(text).filter(|text| !text.is_empty()).map(read).transpose()
+}

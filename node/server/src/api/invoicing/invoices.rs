@@ -1,0 +1,60 @@
+//! The invoices service: credit notes for one line, voids, one-off invoices and unpriced usage.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::rpc::invoices::Invoices;
+use reckoner_sdk::proto::{
+    CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListUnpricedReply, ListUnpricedRequest,
+    RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle, VoidRequest,
+};
+use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
+use tonic::{Request, Response, Status};
+
+use super::bills::deadline_of;
+use super::{close, one_off, unpriced, void};
+use crate::routing::context::Context;
+
+/// The service of changes to issued invoices.
+pub struct InvoicesService(pub Arc<Context>);
+
+impl Invoices for InvoicesService {
+    async fn refund_line(&self, request: Request<RefundLineRequest>) -> Result<Response<CloseReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        let RefundLineRequest { customer, number, line, amount, reason, reference } = request.into_inner();
+        let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
+        let request = RefundRequest { customer, number, amount, reason, reference };
+        Ok(Response::new(close::refund(&self.0, (request, Some(line), None), deadline).await?))
+    }
+
+    async fn refund_service(&self, request: Request<RefundServiceRequest>) -> Result<Response<CloseReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        let RefundServiceRequest { customer, number, service, amount, reason, reference } = request.into_inner();
+        let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
+        let request = RefundRequest { customer, number, amount, reason, reference };
+        Ok(Response::new(close::refund(&self.0, (request, None, Some(service)), deadline).await?))
+    }
+
+    async fn void(&self, request: Request<VoidRequest>) -> Result<Response<IssuedReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        Ok(Response::new(void::void(&self.0, request.into_inner(), deadline).await?))
+    }
+
+    async fn create(&self, request: Request<CreateInvoiceRequest>) -> Result<Response<IssuedReply>, Status> {
+        let deadline = deadline_of(request.metadata());
+        Ok(Response::new(one_off::create(&self.0, request.into_inner(), deadline).await?))
+    }
+
+    async fn list_unpriced(
+        &self,
+        request: Request<ListUnpricedRequest>,
+    ) -> Result<Response<ListUnpricedReply>, Status> {
+        Ok(Response::new(unpriced::list(&self.0, request.into_inner()).await?))
+    }
+
+    async fn dismiss_unpriced(
+        &self,
+        request: Request<DismissUnpricedRequest>,
+    ) -> Result<Response<UnpricedCycle>, Status> {
+        Ok(Response::new(unpriced::dismiss(&self.0, request.into_inner()).await?))
+    }
+}

@@ -1,0 +1,375 @@
+//! Bodies and envelopes of bills as the services hand them out: estimates folded now, issued bills from this node's
+//! disk.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::{Bill, BillForm, BillProfile, BillSummary};
+use reckoner_sdk::wire::bills as out;
+use reckoner_sdk::wire::profiles::bill_profile_out;
+use reckoner_shard::base::id::{AccountId, GroupName};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::{BillBody, bill_number};
+use reckoner_shard::billing::codec::{self, CodecError};
+use reckoner_shard::billing::cycle::{IssuedBill, Status};
+use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::overview::Overview;
+use reckoner_shard::billing::pro_forma::{of_group, terms_of};
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::history::CyclesWith;
+use crate::peers::{contents, history};
+use crate::replica::actor::Read;
+use crate::replica::billing::{self, FoldScope, Source};
+use crate::routing::context::Context;
+use reckoner_sdk::wire::bills::SHADOW;
+
+/// A bill that has its number.
+pub struct IssuedBillRow {
+    pub cycle: CycleId,
+    pub kind: Kind,
+    /// The entry of its billing run; `None` where the close made it.
+    pub run: Option<u64>,
+    pub envelope: IssuedBill,
+    pub is_voided: bool,
+    pub is_shadow: bool,
+    /// Its body, where that came with it from a page of history.
+    body: Option<bytes::Bytes>,
+}
+
+impl IssuedBillRow {
+    fn status(&self) -> &'static str {
+        match self {
+            IssuedBillRow { is_shadow: true, .. } => SHADOW,
+            IssuedBillRow { is_voided: true, .. } => "voided",
+            _ => "issued",
+        }
+    }
+}
+
+/// The number of a bill as people write it: the payer and a count.
+pub fn number_of(bill: &IssuedBill) -> String {
+    bill_number(&bill.payer, bill.number)
+}
+
+/// The issued bills of a cycle: those before its close first, those after it last, its refunds behind them, then by
+/// payer and currency.
+pub async fn of_cycle(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Vec<IssuedBillRow>, Refusal> {
+    let CyclesWith { cycles, mut in_page } = history::cycles_with(context, view, root, cycle).await?;
+    let (voided, is_shadow) = (cycles.voided_bills(cycle), cycles.is_shadow(cycle) == Some(true));
+    let issued = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(run, bill)| {
+        let (kind, is_voided) = (bill.kind(run), voided.contains(&bill.key()));
+        let body = in_page.remove(&bill.body_hash).map(Into::into);
+        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), is_voided, is_shadow, body }
+    });
+    Ok(issued.collect())
+}
+
+/// The cycles of a hierarchy that may have bills, newest first.
+pub fn cycles_of(view: &View, root: &AccountId) -> Result<Vec<CycleId>, Refusal> {
+    let cycles = view.cycles(root)?;
+    // What is bought in the running cycle may be billed before the one before is closed.
+    let last = cycles.off_cycle.iter().map(|own| own.run.cycle.ordinal()).fold(cycles.open.ordinal() + 1, u32::max);
+    Ok((cycles.first.ordinal()..=last).rev().filter_map(CycleId::from_ordinal).collect())
+}
+
+/// The id of the customer's bill with this invoice number. Any other name is returned as it is.
+pub async fn id_of(context: &Arc<Context>, view: &View, root: &AccountId, name: String) -> Result<String, Refusal> {
+    Ok(by_invoice_number(context, view, root, &name).await?.map_or(name, |bill| number_of(&bill.envelope)))
+}
+
+/// A name that is also the id of one of the customer's bills means that bill, so it finds none here.
+async fn by_invoice_number(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    name: &str,
+) -> Result<Option<IssuedBillRow>, Refusal> {
+    let Some(cycle) = view.slot(slot_of(root.as_str())).and_then(|data| data.numbers.cycle_of(name)) else {
+        return Ok(None);
+    };
+    let cycles = view.cycles(root)?;
+    let id = name.rsplit_once('-').and_then(|(payer, position)| AccountId::new(payer).ok().zip(position.parse().ok()));
+    let is_id = id.is_some_and(|(payer, position)| {
+        bill_number(&payer, position) == name && cycles.chains.get(&payer).is_some_and(|own| position <= own.count)
+    });
+    if is_id {
+        return Ok(None);
+    }
+    let bills = of_cycle(context, view, root, cycle).await?;
+    Ok(bills.into_iter().find(|bill| bill.envelope.invoice_number.as_deref() == Some(name)))
+}
+
+/// The bill with this id or invoice number. A month that cannot be read hides no bill of another.
+pub async fn by_number(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    number: &str,
+) -> Result<IssuedBillRow, Refusal> {
+    if let Some(bill) = by_invoice_number(context, view, root, number).await? {
+        return Ok(bill);
+    }
+    let mut refusal = Refusal::new(
+        Reason::NotFound,
+        format!("customer '{root}' has no bill {number}; list the customer's bills to find the number"),
+    );
+    for cycle in cycles_of(view, root)? {
+        match of_cycle(context, view, root, cycle).await {
+            Ok(bills) => {
+                if let Some(bill) = bills.into_iter().find(|bill| number_of(&bill.envelope) == number) {
+                    return Ok(bill);
+                }
+            }
+            Err(unreadable) => refusal = unreadable,
+        }
+    }
+    Err(refusal)
+}
+
+/// A page of a list of bills, and the token of the next one, which is empty behind the last. A token is the number of
+/// the last bill before its page, so that bills that are issued meanwhile move no page. `None` where no bill has it.
+pub fn page<'a>(all: &'a [IssuedBillRow], token: &str, rows: usize) -> Option<(&'a [IssuedBillRow], String)> {
+    let first = match token {
+        "" => 0,
+        _ => 1 + all.iter().position(|bill| number_of(&bill.envelope) == token)?,
+    };
+    let (page, rest) = all[first..].split_at(rows.min(all.len() - first));
+    let last = page.last().filter(|_| !rest.is_empty());
+    Some((page, last.map_or_else(String::new, |bill| number_of(&bill.envelope))))
+}
+
+/// The pro forma bill of a billing group as of now.
+pub async fn pro_forma(
+    context: &Arc<Context>,
+    read: &Read,
+    root: &AccountId,
+    group: &GroupName,
+    cycle: Option<CycleId>,
+) -> Result<Vec<BillBody>, ApiError> {
+    let source = source_of(context, read, root, cycle).await?;
+    let (cycle, group) = (source.fold.cycle, group.clone());
+    let name = group.clone();
+    let folded = workers::run(context.workers.as_ref(), move || {
+        let input = source.fold.input();
+        terms_of(&input, &name).map(|terms| of_group(&input, terms))
+    });
+    let folded = folded.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+    let Some(body) = folded else {
+        let detail = format!(
+            "the contract of '{root}' has no pro forma pricing for billing group '{group}' in {cycle}; add the group \
+             under `pro_forma` in the contract"
+        );
+        return Err(Refusal::new(Reason::NotFound, detail).into());
+    };
+    let body = body.map_err(|error| ApiError::Broken { message: error.to_string() })?;
+    Ok(body.into_iter().collect())
+}
+
+/// The bodies that would be issued next, with their kinds, of one payer or of all.
+pub async fn estimate(
+    context: &Arc<Context>,
+    read: &Read,
+    root: &AccountId,
+    payer: &str,
+    cycle: Option<CycleId>,
+) -> Result<Vec<(Kind, BillBody)>, ApiError> {
+    // A closed cycle is folded again only for late or unpriced usage; a credit that became free does not reopen it.
+    let cycles = read.view.cycles(root)?;
+    let is_final = |cycle: CycleId| {
+        let is_issued = cycles.status(cycle, read.view.stamp) == Status::Issued;
+        let may_have_more = cycles.late.contains_key(&cycle) || read.view.unpriced_series(root, cycle) > 0;
+        is_issued && !may_have_more && !read.view.is_busy(root).unwrap_or(false)
+    };
+    if cycle.is_some_and(is_final) {
+        return Ok(Vec::new());
+    }
+
+    let source = source_of(context, read, root, cycle).await?;
+    let folded = workers::run(context.workers.as_ref(), move || source.estimates()).await;
+    let folded = folded.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+    let bodies = folded.map_err(|message| ApiError::Broken { message })?;
+    Ok(bodies.into_iter().filter(|(_, body)| payer.is_empty() || body.payer.as_str() == payer).collect())
+}
+
+/// What the bills of a cycle are folded from; without one, of the oldest that still counts.
+async fn source_of(
+    context: &Arc<Context>,
+    read: &Read,
+    root: &AccountId,
+    cycle: Option<CycleId>,
+) -> Result<Source, ApiError> {
+    let cycle = match cycle {
+        Some(cycle) => cycle,
+        None => read.view.cycles(root)?.default_cycle(),
+    };
+    Ok(billing::source(context, &read.view, root, cycle, FoldScope::Now).await?)
+}
+
+/// The body of an issued bill of a hierarchy.
+pub async fn body_of(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillBody, ApiError> {
+    let bytes = match &bill.body {
+        Some(bytes) => bytes.clone(),
+        None => contents::read(context, content_of(root, bill)).await.map_err(|why| unavailable(bill, &why))?,
+    };
+    decode(context, bill, bytes, codec::decode).await
+}
+
+fn content_of(root: &AccountId, bill: &IssuedBillRow) -> ContentId {
+    ContentId { cycle: bill.cycle, slot: slot_of(root.as_str()), hash: bill.envelope.body_hash }
+}
+
+fn unavailable(bill: &IssuedBillRow, why: &str) -> ApiError {
+    ApiError::unavailable(format!("bill {}: {why}", number_of(&bill.envelope)))
+}
+
+/// Reads the bytes of an issued bill. A large one takes seconds, which the runtime's threads do not have.
+async fn decode<T: Send + 'static>(
+    context: &Arc<Context>,
+    bill: &IssuedBillRow,
+    bytes: bytes::Bytes,
+    read: fn(&[u8]) -> Result<T, CodecError>,
+) -> Result<T, ApiError> {
+    let number = number_of(&bill.envelope);
+    let found = workers::run(context.workers.as_ref(), move || read(&bytes)).await;
+    let found = found.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+    found.map_err(|error| ApiError::Broken { message: format!("bill {number}: {error}") })
+}
+
+/// The number of the bill whose recipient a bill has. A void's credit note has that of the voided bill.
+pub fn recipient_number(body: &BillBody, number: u64) -> u64 {
+    body.refund.as_ref().filter(|_| body.is_void()).map_or(number, |voided| voided.number)
+}
+
+/// The profile that a payer's bill was issued under. Only the customer's root account has one.
+pub fn profile_of(view: &View, root: &AccountId, payer: &AccountId, number: u64) -> Option<BillProfile> {
+    view.profile_history(root).ok().filter(|_| payer == root)?.of_bill(number).map(bill_profile_out)
+}
+
+/// A bill with its envelope and the profile that it was issued under.
+pub fn issued_with_profile(view: &View, body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
+    let profile = profile_of(view, &body.root, &body.payer, recipient_number(body, bill.envelope.number));
+    Bill { profile, ..issued_out(body, bill, form) }
+}
+
+/// A bill with its envelope.
+pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill {
+    let envelope = &bill.envelope;
+    let first = envelope.previous == [0; 32];
+    Bill {
+        number: number_of(envelope),
+        invoice_number: envelope.invoice_number.as_deref().unwrap_or_default().to_owned(),
+        status: bill.status().to_owned(),
+        kind: bill.kind.name().to_owned(),
+        issued_at_ns: Some(envelope.issued_at.0),
+        previous_hash: if first { bytes::Bytes::new() } else { envelope.previous.to_vec().into() },
+        ..out::bill(body, form)
+    }
+}
+
+/// A bill without an envelope. Its kind is told where it is not the bill that goes without saying.
+pub fn estimate_out(kind: Kind, body: &BillBody, form: BillForm) -> Bill {
+    let kind = if matches!(kind, Kind::Shortfall | Kind::Correction) { kind.name().to_owned() } else { String::new() };
+    Bill { status: "estimate".to_owned(), kind, ..out::bill(body, form) }
+}
+
+/// An issued bill in one row.
+pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillSummary, ApiError> {
+    let bytes = match &bill.body {
+        Some(bytes) => Ok(Some(bytes.clone())),
+        None => contents::read_unless_lost(context, content_of(root, bill)).await,
+    };
+    let (status, payable, lines) = match bytes.map_err(|why| unavailable(bill, &why))? {
+        Some(bytes) => {
+            let Overview { payable, lines } = decode(context, bill, bytes, Overview::read).await?;
+            (bill.status(), payable.digits(bill.envelope.currency), lines)
+        }
+        None => ("lost", String::new(), 0),
+    };
+    Ok(BillSummary {
+        number: number_of(&bill.envelope),
+        invoice_number: bill.envelope.invoice_number.as_deref().unwrap_or_default().to_owned(),
+        customer: root.to_string(),
+        payer: bill.envelope.payer.to_string(),
+        currency: bill.envelope.currency.to_string(),
+        cycle: bill.cycle.to_string(),
+        kind: bill.kind.name().to_owned(),
+        status: status.to_owned(),
+        payable,
+        lines,
+        body_hash: bill.envelope.body_hash.to_vec().into(),
+        issued_at_ns: Some(bill.envelope.issued_at.0),
+        ..BillSummary::default()
+    })
+}
+
+/// The row that stands for a cycle whose list of bills is lost on every node; `None` where it may be read later.
+pub async fn lost_cycle(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Option<BillSummary> {
+    let named = contents::named_or_lost(context, view, cycle).await.ok()?;
+    named.lost_pages.iter().any(|page| page.slot == slot_of(root.as_str())).then(|| BillSummary {
+        customer: root.to_string(),
+        cycle: cycle.to_string(),
+        status: "lost".to_owned(),
+        ..BillSummary::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use reckoner_shard::base::id::Currency;
+    use reckoner_shard::base::time::Timestamp;
+
+    use super::*;
+
+    fn bill(number: u64) -> IssuedBillRow {
+        let envelope = IssuedBill {
+            payer: AccountId::new("acme").unwrap(),
+            currency: Currency::new("USD").unwrap(),
+            body_hash: [0; 32],
+            number,
+            issued_at: Timestamp(0),
+            previous: [0; 32],
+            hash: [0; 32],
+            invoice_number: None,
+        };
+        IssuedBillRow {
+            cycle: "2024-09".parse().unwrap(),
+            kind: Kind::Anniversary,
+            run: None,
+            envelope,
+            is_voided: false,
+            is_shadow: false,
+            body: None,
+        }
+    }
+
+    #[test]
+    fn pages_stay_where_they_are_while_bills_are_issued() {
+        let numbers = |all: &[IssuedBillRow], token: &str| {
+            let (page, next) = page(all, token, 2)?;
+            Some((page.iter().map(|bill| bill.envelope.number).collect::<Vec<_>>(), next))
+        };
+        // Newest first.
+        let mut all: Vec<IssuedBillRow> = (1..=4).rev().map(bill).collect();
+        let (first, token) = numbers(&all, "").unwrap();
+        assert_eq!((first, token.as_str()), (vec![4, 3], "acme-0003"));
+        all.insert(0, bill(5));
+        assert_eq!(numbers(&all, &token), Some((vec![2, 1], String::new())));
+        assert_eq!(numbers(&all, "acme-0009"), None);
+        assert_eq!(numbers(&[], ""), Some((vec![], String::new())));
+    }
+}

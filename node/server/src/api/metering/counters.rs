@@ -1,0 +1,255 @@
+//! The counters of a hierarchy, a page at a time.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckoner_files::bundle::unhex;
+use reckoner_sdk::proto::{GetUsageReply, GetUsageRequest, UsageCounter};
+use reckoner_sdk::wire::usage::attributes;
+use reckoner_shard::base::calendar::Calendar;
+use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::print_scaled;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::cycle::Phase;
+use reckoner_shard::machine::archive::read_archive;
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::fold_source::FoldCounter;
+use reckoner_shard::machine::issued_month::IssuedMonth;
+use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::{Blobs, MeterRow};
+use reckoner_shard::placement::slot_of;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::{Aggregation, Bucket};
+use reckoner_shard::pricing::document_record::{EachRecord, with_size};
+use reckoner_shard::usage::series::SeriesKey;
+
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::history::CyclesWith;
+use crate::peers::{blobs, contents, history};
+use crate::routing::context::Context;
+
+/// Reads counters of one cycle: on time first, what came late beside it.
+pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<GetUsageReply, ApiError> {
+    let root = wire::account_in(&request.customer)?;
+    let (rows, after) = (wire::page_rows(request.page_size), key_in(&request.page_token)?);
+    let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
+    let cycle = match wire::cycle_in(&request.cycle)? {
+        Some(cycle) => cycle,
+        None => read.view.cycles(&root)?.default_cycle(),
+    };
+    let (view, account, hierarchy) = (read.view.clone(), request.account, read.view.hierarchy(&root)?);
+    let (counters, next_page_token) = with_lines(context, &read.view, root.clone(), cycle, move |lines| {
+        let is_left = |line: &&UsageLine| {
+            after.as_ref().is_none_or(|(series, bucket, _)| (&line.series, line.bucket) >= (series, *bucket))
+        };
+        let wanted =
+            lines.iter().filter(is_left).filter(|line| account.is_empty() || line.series.account.as_str() == account);
+
+        // Only what is on the page is put into words: a customer may have a million counters.
+        let all = wanted.flat_map(|line| {
+            let meter = view.meter_row(&root, &line.meter);
+            counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
+        });
+        let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
+        let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
+        let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
+        page.truncate(rows);
+        (page.into_iter().map(|(_, counter)| counter).collect(), next)
+    })
+    .await?;
+    Ok(GetUsageReply {
+        counters,
+        next_page_token,
+        cycle: cycle.to_string(),
+        position: Some(wire::position_out(shard, read.position, context.meta.state().epoch())),
+    })
+}
+
+/// Hands all counters of a cycle to a worker, those of its archives too.
+pub(super) async fn with_lines<T: Send + 'static>(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: AccountId,
+    cycle: CycleId,
+    work: impl FnOnce(Vec<UsageLine>) -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    let (view, archived) = (view.clone(), archive_of(context, view, &root, cycle).await?);
+    let done = workers::run(context.workers.as_ref(), move || {
+        let mut lines = view.usage(&root, cycle)?;
+        if let Some((archives, catalogue)) = archived {
+            for (at, bytes) in archives.iter().enumerate() {
+                let counters = read_archive(bytes, &catalogue).map_err(ApiError::unavailable)?;
+                put_back(&mut lines, counters, &catalogue, at > 0);
+            }
+        }
+        Ok(work(lines))
+    });
+    done.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+/// All counters of a plain customer in a cycle whose pages are at hand. `None` where they have to be read by [`get`].
+pub(in crate::api) fn of_plain(
+    (view, blobs): (&View, &dyn Blobs),
+    month: &IssuedMonth<'_>,
+    root: &Root,
+    writers: &mut PlainWriters,
+) -> Option<Vec<UsageCounter>> {
+    let (cycle, plain) = (month.cycle(), root.plain()?);
+    let mut lines = view.usage(&plain.name, cycle).ok()?;
+    if cycle < plain.until {
+        let (catalogue, [on_time, late]) = month.archived_counters(root, blobs, writers)?;
+        put_back(&mut lines, on_time, &catalogue, false);
+        put_back(&mut lines, late, &catalogue, true);
+    }
+    let out = |line| counters_out(line, view.meter_row(&plain.name, &line.meter), cycle, root.calendar());
+    Some(lines.iter().flat_map(out).collect())
+}
+
+/// Where a counter stands among all: series, bucket, and whether it is late. A page token is that of the page's last
+/// counter, so that counters which appear meanwhile move no page.
+type CounterKey = (SeriesKey, Option<u16>, bool);
+
+fn key_out((series, bucket, late): CounterKey) -> String {
+    let names = [&series.service, &series.usage_type, &series.operation, &series.region];
+    hex(serde_json::json!([series.account, names, series.attributes, bucket, late]).to_string().as_bytes())
+}
+
+fn key_in(token: &str) -> Result<Option<CounterKey>, ApiError> {
+    let read = || {
+        let (account, [service, usage_type, operation, region], attributes, bucket, late): (_, [String; 4], _, _, _) =
+            serde_json::from_slice(&unhex(token)?).ok()?;
+        Some((SeriesKey::new(account, service, usage_type, operation, region, attributes), bucket, late))
+    };
+    if token.is_empty() { Ok(None) } else { read().map(Some).ok_or_else(|| wire::no_token(token)) }
+}
+
+/// The archives of a closed cycle, that of its close before those of late usage, and the catalogue to read them.
+async fn archive_of(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Option<(Vec<bytes::Bytes>, Arc<Catalogue>)>, ApiError> {
+    let CyclesWith { cycles, in_page } = history::cycles_with(context, view, root, cycle).await?;
+    let Some(cut) = cycles.find(cycle) else { return Ok(None) };
+    let Phase::Issued { archive, .. } = &cut.phase else { return Ok(None) };
+    let mut archives = vec![archive_bytes(context, (root, cycle), *archive, &in_page).await?];
+    for late in &cut.late_archives {
+        archives.push(archive_bytes(context, (root, cycle), *late, &in_page).await?);
+    }
+    let hash = &cut.inputs.catalogue_hash;
+    blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
+    let catalogue = context.catalogues.load(hash).map_err(|error| ApiError::unavailable(error.to_string()))?;
+    let missing =
+        || ApiError::unavailable(format!("the catalogue for {cycle} has not reached this node yet; try again"));
+    Ok(Some((archives, catalogue.ok_or_else(missing)?)))
+}
+
+/// The counters that the latest bills of a cycle were made of, where they are kept beside them.
+pub(in crate::api) async fn billed_counters(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Option<bytes::Bytes>, ApiError> {
+    match view.cycles(root)?.archive_of(cycle) {
+        Some(hash) => archive_bytes(context, (root, cycle), hash, &view.recalled_contents).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+async fn archive_bytes(
+    context: &Arc<Context>,
+    (root, cycle): (&AccountId, CycleId),
+    hash: Hash,
+    in_page: &BTreeMap<Hash, Vec<u8>>,
+) -> Result<bytes::Bytes, ApiError> {
+    if let Some(bytes) = in_page.get(&hash) {
+        return Ok(bytes.clone().into());
+    }
+    let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
+    contents::read(context, id).await.map_err(ApiError::unavailable)
+}
+
+/// Adds the counters of an archive to those that are known; both are sorted as a reader expects them.
+fn put_back(lines: &mut Vec<UsageLine>, counters: Vec<FoldCounter>, catalogue: &Catalogue, is_late: bool) {
+    let known = lines.len();
+    for counter in counters {
+        let meter = catalogue.meter(counter.meter);
+        let found =
+            lines[..known].binary_search_by(|line| (&line.series, line.bucket).cmp(&(&counter.series, counter.bucket)));
+        let at = found.unwrap_or_else(|_| {
+            lines.push(UsageLine {
+                series: counter.series,
+                meter: meter.id.clone(),
+                scale: meter.scale,
+                bucket: counter.bucket,
+                value: 0,
+                records: 0,
+                late_value: 0,
+                late_records: 0,
+            });
+            lines.len() - 1
+        });
+
+        let line = &mut lines[at];
+        if is_late {
+            line.late_records += counter.records;
+            line.late_value = match meter.aggregation {
+                Aggregation::Maximum => line.late_value.max(counter.value),
+                _ => line.late_value.saturating_add(counter.value),
+            };
+        } else {
+            (line.value, line.records) = (counter.value, counter.records);
+        }
+    }
+    lines.sort_by(|one, other| (&one.series, one.bucket).cmp(&(&other.series, other.bucket)));
+}
+
+fn counters_out(
+    line: &UsageLine,
+    meter: Option<&MeterRow>,
+    cycle: CycleId,
+    calendar: &Calendar,
+) -> impl Iterator<Item = UsageCounter> + use<> {
+    let line = &*with_its_size(line, meter.and_then(|meter| meter.each_record.as_deref()));
+    let kind = meter.map_or(Bucket::Month, |meter| meter.bucket_in(cycle.ordinal()));
+    let start = bucket_start(calendar, cycle, line.bucket, kind);
+    let on_time = (line.records > 0).then(|| counter(line, start, line.value, line.records, false));
+    let late = (line.late_records > 0).then(|| counter(line, start, line.late_value, line.late_records, true));
+    on_time.into_iter().chain(late)
+}
+
+/// A counter of a meter with sizes, with its size as an attribute and its time alone as the bucket.
+pub(super) fn with_its_size<'l>(line: &'l UsageLine, rules: Option<&EachRecord>) -> Cow<'l, UsageLine> {
+    let Some((size, time)) = rules.and_then(|rules| rules.size_of(line.bucket)) else { return Cow::Borrowed(line) };
+    Cow::Owned(UsageLine { series: with_size(&line.series, size), bucket: Some(time), ..line.clone() })
+}
+
+fn counter(line: &UsageLine, start: Timestamp, value: i128, records: u64, late: bool) -> UsageCounter {
+    let series = &line.series;
+    UsageCounter {
+        account: series.account.to_string(),
+        service: series.service.clone(),
+        usage_type: series.usage_type.clone(),
+        operation: series.operation.clone(),
+        region: series.region.clone(),
+        attributes: attributes(series.attributes.iter().map(|(name, value)| (name, value))),
+        meter: line.meter.to_string(),
+        bucket_start_ns: start.0,
+        quantity: print_scaled(value, line.scale),
+        records,
+        late,
+    }
+}
+
+/// First instant of a bucket, which counts hours or days from the cycle's start as its meter says.
+pub(super) fn bucket_start(calendar: &Calendar, cycle: CycleId, bucket: Option<u16>, kind: Bucket) -> Timestamp {
+    calendar.instant(kind.start(&calendar.period(cycle), bucket))
+}

@@ -1,0 +1,82 @@
+//! Lists, retries and dismisses the emails that could not be sent.
+
+use std::sync::Arc;
+
+use reckoner_sdk::proto::{FailedMail, ListFailedMailReply, MailReply};
+use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::mail::{MAIL_LANE, MailFailure};
+use reckoner_shard::machine::command::Done;
+
+use super::books_wire::{PAGE_ROWS, first_slot, slots_from, token_after};
+use super::events::position_of;
+use crate::base::error::ApiError;
+use crate::drive::receivables::mail_delivery::{event_of, failure_of};
+use crate::gate::caller;
+use crate::routing::books;
+use crate::routing::context::Context;
+use crate::routing::shard_client::{self, Freshness};
+
+pub async fn list(context: &Arc<Context>, token: &str) -> Result<ListFailedMailReply, ApiError> {
+    let (view, slots) = slots_from(context, first_slot(token)?).await?;
+    let (state, mut reply) = (context.meta.state(), ListFailedMailReply::default());
+    for slot in slots {
+        reply.next_page_token = token_after(slot);
+        let Some(data) = view.slot(slot) else { continue };
+        if let Some(failure) = data.books.feed.lanes.get(&MAIL_LANE).and_then(|lane| lane.failure.as_ref()) {
+            reply.server_problem = failure.why.to_string();
+        }
+        reply.failures.extend(data.books.failed_mail.all().iter().map(|(number, own)| FailedMail {
+            event: format!("evt_{slot}_{}_{number}", state.commerce().generation(own.at)),
+            customer: own.customer.to_string(),
+            text: own.text.to_string(),
+            reason: own.why.to_string(),
+            attempts: own.attempts,
+            retry_at_ns: own.retry_at.map(|at| at.0),
+        }));
+        if reply.failures.len() >= PAGE_ROWS {
+            break;
+        }
+    }
+    Ok(reply)
+}
+
+pub async fn retry(context: &Arc<Context>, id: &str) -> Result<MailReply, ApiError> {
+    if context.mailer.is_none() {
+        return Err(ApiError::invalid("no SMTP server is configured; set `smtp_server` on every node"));
+    }
+    let (slot, number) = event_in(context, id)?;
+    let shard = shard_client::shard_of(context, slot)?;
+    let view = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?.view;
+    let books = view.slot(slot).map(|data| data.books.clone()).unwrap_or_default();
+    let failure = match books.failed_mail.all().get(&number) {
+        Some(known) => Some(known.clone()),
+        None => event_of(context, (slot, &books.feed), number)
+            .await
+            .map_err(ApiError::unavailable)?
+            .as_ref()
+            .and_then(failure_of),
+    };
+    let detail = || format!("there is no event {id:.60} that causes an email; see 'mail list' or 'events list'");
+    let failure = failure.ok_or_else(|| Refusal::new(Reason::NotFound, detail()))?;
+    set(context, (slot, number), Some(MailFailure { retry_at: Some(caller::now(context)), ..failure })).await
+}
+
+pub async fn dismiss(context: &Arc<Context>, id: &str) -> Result<MailReply, ApiError> {
+    set(context, event_in(context, id)?, None).await
+}
+
+fn event_in(context: &Context, id: &str) -> Result<(Slot, u64), ApiError> {
+    position_of(context, id)
+        .ok_or_else(|| ApiError::invalid("`event` must be the ID of an event in this cluster, such as evt_17_1_5"))
+}
+
+async fn set(
+    context: &Arc<Context>,
+    (slot, number): (Slot, u64),
+    failure: Option<MailFailure>,
+) -> Result<MailReply, ApiError> {
+    let done = books::change(context, (slot, SlotAction::Mail { number, failure })).await?;
+    Ok(MailReply { verdict: if done == Done::Changed { "changed" } else { "same" }.to_owned() })
+}

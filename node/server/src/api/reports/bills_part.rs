@@ -1,0 +1,120 @@
+//! The issued bills and the usage of some slots, for exports.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use reckoner_sdk::customers::CycleState;
+use reckoner_sdk::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
+use reckoner_sdk::wire::bills::SHADOW;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::billing::codec;
+use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::Blobs;
+
+use super::slots::SlotScan;
+use crate::api::invoicing::issued;
+use crate::api::metering::counters;
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::gate::caller::Caller;
+use crate::routing::context::Context;
+
+/// Customers of one part: some 6 MB of small bills.
+const PART_CUSTOMERS: usize = 2_000;
+
+/// A customer with more series is read by itself, since its bills may have hundreds of megabytes.
+const SERIES_MAX: u32 = 2_000;
+
+/// After so many bytes, a part lists its remaining customers without their bills.
+const PART_BYTES_MAX: usize = 64 << 20;
+
+pub async fn read(
+    context: &Arc<Context>,
+    caller: Caller,
+    request: BillsPartRequest,
+) -> Result<BillsPartReply, ApiError> {
+    let cycle = wire::cycle_named(&request.cycle)?;
+    let scan = SlotScan::begin(context, request.slots, PART_CUSTOMERS).await?;
+    let customers = scan.on_worker(move |scan| customers_of(scan, &caller, cycle, &request)).await?;
+    Ok(BillsPartReply { slots: scan.slot_count(), customers })
+}
+
+fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, request: &BillsPartRequest) -> Vec<CustomerBills> {
+    let (mut customers, mut writers, mut bytes) = (Vec::new(), PlainWriters::default(), 0);
+    for data in scan.slots() {
+        let mut roots: Vec<&Root> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
+        if roots.is_empty() {
+            continue;
+        }
+        roots.sort_unstable_by(|one, other| one.name().as_str().cmp(other.name().as_str()));
+        let contents = |id: &_| scan.content(id);
+        let pages = MonthPages::read(data, cycle, &contents);
+        let month = pages.by_customer();
+        for root in roots {
+            let state = scan.state(root, cycle);
+            if state == CycleState::Absent {
+                continue;
+            }
+            let is_small = root.series() <= SERIES_MAX && bytes <= PART_BYTES_MAX;
+            let bills = is_small.then(|| bills_of(scan, &month, (root, request.with_shadow), &mut writers)).flatten();
+            let own = bills.unwrap_or(CustomerBills { is_omitted: true, ..CustomerBills::default() });
+            let documents = own.contracts.iter().chain([&own.hierarchy]);
+            bytes += own.bills.iter().map(|bill| &bill.body).chain(documents).map(|own| own.len()).sum::<usize>();
+
+            let source = (scan.view(), scan.context.catalogues.as_ref() as &dyn Blobs);
+            let usage = (request.with_usage && is_small)
+                .then(|| counters::of_plain(source, &month, root, &mut writers))
+                .flatten();
+            bytes += usage.iter().flatten().map(|own| own.encoded_len()).sum::<usize>();
+            customers.push(CustomerBills {
+                has_usage: usage.is_some(),
+                usage: usage.unwrap_or_default(),
+                customer: root.name().to_string(),
+                wave: root.wave().map(ToString::to_string).unwrap_or_default(),
+                is_closed: state == CycleState::Issued,
+                ..own
+            });
+        }
+    }
+    customers
+}
+
+/// `None` where this node cannot read them at once.
+fn bills_of(
+    scan: &SlotScan,
+    month: &IssuedMonth<'_>,
+    (root, with_shadow): (&Root, bool),
+    writers: &mut PlainWriters,
+) -> Option<CustomerBills> {
+    let mut own = CustomerBills::default();
+    for bill in month.bills(root)?.into_iter().filter(|bill| with_shadow || !bill.is_shadow) {
+        let body = month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?;
+        let recipient = match bill.kind {
+            Kind::Void => issued::recipient_number(&codec::decode(&body).ok()?, bill.number),
+            _ => bill.number,
+        };
+        own.bills.push(Bill {
+            body: body.into(),
+            profile: issued::profile_of(scan.view(), root.name(), &bill.payer, recipient),
+            body_hash: bill.body_hash.to_vec().into(),
+            number: bill_number(&bill.payer, bill.number),
+            invoice_number: bill.invoice_number.as_deref().unwrap_or_default().to_owned(),
+            status: if bill.is_shadow { SHADOW } else { "issued" }.to_owned(),
+            kind: bill.kind.name().to_owned(),
+            issued_at_ns: Some(bill.issued_at.0),
+            ..Bill::default()
+        });
+    }
+    if !own.bills.is_empty() {
+        let contracts = scan.view().contracts(root.name()).ok()?;
+        own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
+    }
+    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.own_hierarchy().is_some() {
+        own.hierarchy = root.hierarchy().document(Some(month.cycle())).canonical().into();
+    }
+    Some(own)
+}

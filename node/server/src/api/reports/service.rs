@@ -1,0 +1,98 @@
+//! The reports service. A report keeps nothing on the node: it asks for the parts as a client would, and streams their
+//! sum so far. It stops when its caller goes away.
+
+use std::future::ready;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use reckoner_sdk::client::{Client, ReportParts};
+use reckoner_sdk::proto::rpc::reports::Reports;
+use reckoner_sdk::proto::{
+    BillsPartReply, BillsPartRequest, CycleSummary, EffectPartRequest, EffectSummary, SummaryPartRequest,
+    SummaryRequest, TotalEffectRequest,
+};
+use reckoner_shard::placement::SLOTS;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status};
+
+use super::slots::top_in;
+use super::{bills_part, effect_part, effect_totals, summary_part, summary_totals};
+use crate::api::invoicing::overview::proposal_in;
+use crate::api::wire;
+use crate::base::error::ApiError;
+use crate::gate::caller;
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+
+/// Parts that are computed at once, each in another shard.
+const PARTS_AT_ONCE: usize = 4;
+
+/// How long one part may take, with its retries.
+const PART_PATIENCE: Duration = Duration::from_secs(180);
+
+/// The service of reports over all customers.
+pub struct ReportsService(pub Arc<Context>);
+
+impl ReportsService {
+    /// The sum of the parts so far, after each part. It ends after an error.
+    fn running_sum<T: Clone + Default + Send + 'static>(
+        &self,
+        parts: impl Fn(&Client, Range<u16>) -> ReportParts<T>,
+        add: impl Fn(&mut T, T) + Send + 'static,
+    ) -> Result<BoxStream<T>, ApiError> {
+        let (map, client) = (shard_client::map(&self.0)?, self.0.client.with_deadline(PART_PATIENCE));
+        let ranges = map.shards().into_iter().flat_map(|shard| map.slots_of(shard));
+        let of_shards: Vec<ReportParts<T>> = ranges.map(|own| parts(&client, own.first..own.last + 1)).collect();
+        let sums =
+            stream::iter(of_shards).flatten_unordered(PARTS_AT_ONCE).scan(Some(T::default()), move |sum, part| {
+                ready(sum.take().map(|mut so_far| {
+                    add(&mut so_far, part.map_err(ApiError::of_client)?);
+                    Ok(sum.insert(so_far).clone())
+                }))
+            });
+        Ok(sums.boxed())
+    }
+}
+
+impl Reports for ReportsService {
+    async fn summary(&self, request: Request<SummaryRequest>) -> Result<Response<BoxStream<CycleSummary>>, Status> {
+        let (caller, request) = caller::split(request)?;
+        let (_, top) = (wire::cycle_named(&request.cycle)?, top_in(request.top));
+        let add = move |sum: &mut CycleSummary, part| {
+            summary_totals::add(sum, part, top);
+            sum.done = sum.slots == u32::from(SLOTS);
+        };
+        let sums = self.running_sum(|client, slots| client.summary_parts(request.clone(), slots), add)?;
+        Ok(Response::new(caller.while_valid(&self.0, sums)))
+    }
+
+    async fn total_effect(
+        &self,
+        request: Request<TotalEffectRequest>,
+    ) -> Result<Response<BoxStream<EffectSummary>>, Status> {
+        let (caller, request) = caller::split(request)?;
+        let (_, top) = (wire::cycle_named(&request.cycle)?, top_in(request.top));
+        proposal_in(&self.0, request.text.clone()).await?;
+        let add = move |sum: &mut EffectSummary, part| {
+            effect_totals::add(sum, part, top);
+            sum.done = sum.slots == u32::from(SLOTS);
+        };
+        let sums = self.running_sum(|client, slots| client.effect_parts(request.clone(), slots), add)?;
+        Ok(Response::new(caller.while_valid(&self.0, sums)))
+    }
+
+    async fn summary_part(&self, request: Request<SummaryPartRequest>) -> Result<Response<CycleSummary>, Status> {
+        Ok(Response::new(summary_part::compute(&self.0, request.into_inner()).await?))
+    }
+
+    async fn effect_part(&self, request: Request<EffectPartRequest>) -> Result<Response<EffectSummary>, Status> {
+        Ok(Response::new(effect_part::compute(&self.0, request.into_inner()).await?))
+    }
+
+    async fn bills_part(&self, request: Request<BillsPartRequest>) -> Result<Response<BillsPartReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(bills_part::read(&self.0, caller, request).await?))
+    }
+}

@@ -1,0 +1,159 @@
+//! The slots that one part of a report covers, and the rules that all reports share.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_sdk::customers::CycleState;
+use reckoner_sdk::proto::SlotInterval;
+use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::cycle::{Status, newest_counting};
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::state::SlotData;
+use reckoner_shard::placement::SLOTS;
+
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::replica::actor::Read;
+use crate::routing::context::Context;
+use crate::routing::shard_client::{self, Freshness};
+use crate::store::bills::BillStore as _;
+
+/// Payers in a list, by default and at most.
+const TOP: (u32, u32) = (10, 100);
+
+/// An exception counts as so many plain customers: it is computed by itself.
+const EXCEPTION_WEIGHT: usize = 20;
+
+/// Customers of one part of a report that reads only ledgers: about a tenth of a second of work.
+pub const LEDGER_PART_CUSTOMERS: usize = 200_000;
+
+/// How long one customer may take. The largest hierarchies need a few seconds for each bill.
+pub const CUSTOMER_PATIENCE: Duration = Duration::from_secs(60);
+
+/// Customers that are computed by themselves at once.
+pub const CUSTOMERS_AT_ONCE: usize = 4;
+
+/// Consecutive slots of one shard, as of one moment.
+#[derive(Clone)]
+pub struct SlotScan {
+    pub context: Arc<Context>,
+    pub read: Arc<Read>,
+    pub now: Timestamp,
+    slots: Range<u16>,
+}
+
+impl SlotScan {
+    /// Takes slots from the first on, while its shard owns them and until they have `customers`. So a part ends soon,
+    /// and bills that are due wait behind it only briefly.
+    pub async fn begin(
+        context: &Arc<Context>,
+        wanted: Option<SlotInterval>,
+        customers: usize,
+    ) -> Result<SlotScan, ApiError> {
+        let SlotInterval { first, end } = wanted.unwrap_or_default();
+        if first >= end || end > u32::from(SLOTS) {
+            return Err(ApiError::invalid(format!(
+                "the slots from {first} up to {end} are not a valid range; use a range within 0 to {SLOTS}"
+            )));
+        }
+        let (first, shard) = (first as u16, shard_client::shard_of(context, Slot(first as u16))?);
+        let mut read = shard_client::read(context, shard, None, Freshness::Linearizable).await?;
+        read.view.check_owned(Slot(first))?;
+
+        let (mut slots, mut weight) = (Vec::new(), 0);
+        for slot in (first..end as u16).map(Slot).take_while(|slot| read.view.check_owned(*slot).is_ok()) {
+            let roots = read.view.slot(slot).map(|data| &data.roots);
+            weight += roots.map_or(0, |own| own.len() + own.exceptions().count() * EXCEPTION_WEIGHT);
+            slots.push(slot);
+            if weight >= customers {
+                break;
+            }
+        }
+        read.view = Arc::new(read.view.only(&slots));
+        let now = read.view.stamp.max(context.clock.now());
+        Ok(SlotScan { context: context.clone(), read: Arc::new(read), now, slots: first..first + slots.len() as u16 })
+    }
+
+    pub fn view(&self) -> &View {
+        &self.read.view
+    }
+
+    pub fn slot_count(&self) -> u32 {
+        self.slots.len() as u32
+    }
+
+    /// Those of its slots that hold anything.
+    pub fn slots(&self) -> impl Iterator<Item = &Arc<SlotData>> {
+        self.slots.clone().filter_map(|slot| self.view().slot(Slot(slot)))
+    }
+
+    /// A page or a body, if it is on this node's disk. Blocks.
+    pub fn content(&self, id: &ContentId) -> Option<Vec<u8>> {
+        self.context.bills.get(id).ok().flatten().map(Vec::from)
+    }
+
+    pub async fn on_worker<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&SlotScan) -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let scan = self.clone();
+        let done = workers::run(self.context.workers.as_ref(), move || work(&scan)).await;
+        done.map_err(|lost| ApiError::unavailable(lost.to_string()))
+    }
+
+    /// Where a customer's cycle stands, as lists of customers report it.
+    pub fn state(&self, root: &Root, cycle: CycleId) -> CycleState {
+        let (open, first) = (root.open(), root.first());
+        if cycle < first
+            || root.is_after_end(cycle)
+            || cycle.ordinal() > newest_counting(open, self.now.cycle().ordinal())
+        {
+            return CycleState::Absent;
+        }
+        if cycle < open {
+            let is_issued = match root {
+                Root::Plain(plain) => cycle < plain.until,
+                Root::Exception(row) => row.cycles.status(cycle, self.now) == Status::Issued,
+            };
+            return if is_issued { CycleState::Issued } else { CycleState::Closing };
+        }
+        match root.calendar().instants(cycle) {
+            period if period.until <= self.now => CycleState::Grace,
+            period if cycle == open || period.from <= self.now => CycleState::Open,
+            _ => CycleState::Absent,
+        }
+    }
+}
+
+/// How many payers a list has.
+pub fn top_in(top: u32) -> usize {
+    (if top == 0 { TOP.0 } else { top.min(TOP.1) }) as usize
+}
+
+/// An amount that a node has written into a part. An empty one is zero.
+pub fn amount(text: &str) -> Money {
+    text.parse().unwrap_or_default()
+}
+
+/// Joins two lists, and keeps the `top` rows with the lowest keys.
+pub fn keep_first<T, K: Ord>(rows: &mut Vec<T>, more: Vec<T>, top: usize, key: impl Fn(&T) -> K) {
+    if !more.is_empty() {
+        rows.extend(more);
+        rows.sort_by_cached_key(key);
+        rows.truncate(top);
+    }
+}
+
+/// The entry with a name in a list that is sorted by name. It is added if it is missing.
+pub fn entry_of<'l, T: Default>(list: &'l mut Vec<T>, wanted: &str, name: fn(&mut T) -> &mut String) -> &'l mut T {
+    let at = list.iter_mut().map(name).take_while(|own| own.as_str() < wanted).count();
+    if list.get_mut(at).is_none_or(|own| name(own) != wanted) {
+        wanted.clone_into(name(list.insert_mut(at, T::default())));
+    }
+    &mut list[at]
+}

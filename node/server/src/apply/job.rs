@@ -1,0 +1,492 @@
+//! An apply job before it runs: documents are read and checked, all of them and against each other, and only then do
+//! they become steps. What a step does is in [`super::step`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use reckoner_files::db8d293;
+use reckoner_files::documents::JOB_DOCUMENTS_MAX;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_shard::account::directory::{Membership, belongs_to};
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::account::transfer::AccountTransferDocument;
+use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::problem::{PathPart, Problem, Severity};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::{Period, Timestamp};
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::shared;
+use reckoner_shard::machine::state::Blobs as _;
+use reckoner_shard::placement::{ShardMap, slot_of};
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::CatalogueDocument;
+
+use super::backdating;
+use super::upgrade::is_upgraded;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::{blobs, calls};
+use crate::routing::context::Context;
+use crate::routing::directory;
+use crate::routing::roster::{self, RosterQuery};
+use crate::routing::shard_client::Freshness;
+use crate::store::content::Hash;
+use crate::tables::command::{DocumentRow, JobRow, StepKind, StepRow, StepState};
+
+/// The kind of a document that moves an account.
+pub const ACCOUNT_MOVE: &str = "AccountMove";
+
+/// Bytes of one canonical document: two entries that carry one fit a message between peers.
+pub const DOCUMENT_BYTES_MAX: usize = reckoner_files::documents::DOCUMENT_BYTES_MAX;
+
+/// Problems that are told at once; more would hide the first.
+const PROBLEMS_MAX: usize = 20;
+
+/// A document as its own type.
+pub enum Content {
+    Catalogue(CatalogueDocument),
+    Hierarchy(HierarchyDocument),
+    Contract(ContractDocument),
+    Transfer(AccountTransferDocument),
+}
+
+/// A document that was read.
+pub struct ParsedDocument {
+    /// Its place in the request.
+    pub position: usize,
+    /// What the caller calls it.
+    pub source: String,
+    pub content: Content,
+    /// Canonical JSON, the same bytes for the same content.
+    pub bytes: Bytes,
+    pub hash: Hash,
+}
+
+impl ParsedDocument {
+    fn kind(&self) -> &'static str {
+        match self.content {
+            Content::Catalogue(_) => "Catalogue",
+            Content::Hierarchy(_) => "Hierarchy",
+            Content::Contract(_) => "Contract",
+            Content::Transfer(_) => ACCOUNT_MOVE,
+        }
+    }
+
+    /// What a person calls it.
+    pub fn name(&self) -> String {
+        match &self.content {
+            Content::Catalogue(document) => format!("catalogue {}", document.name),
+            Content::Hierarchy(document) => format!("hierarchy {}", document.root),
+            Content::Contract(document) => format!("contract of {}", document.root),
+            Content::Transfer(transfer) => {
+                format!("account {} from {} to {}", transfer.account, transfer.from, transfer.to)
+            }
+        }
+    }
+
+    /// Catalogues first, then hierarchies, then contracts: each may name what comes before it.
+    fn rank(&self) -> usize {
+        match self.content {
+            Content::Catalogue(_) => 0,
+            Content::Hierarchy(_) => 1,
+            Content::Contract(_) => 2,
+            Content::Transfer(_) => 3,
+        }
+    }
+}
+
+/// Reads one canonical document of a stated kind.
+pub fn content_of(kind: &str, json: &[u8]) -> Result<Content, String> {
+    let words = |error: serde_json::Error| error.to_string();
+    match kind {
+        "Catalogue" => CatalogueDocument::from_json(json).map(Content::Catalogue).map_err(words),
+        "Hierarchy" => HierarchyDocument::from_json(json).map(Content::Hierarchy).map_err(words),
+        "Contract" => ContractDocument::from_json(json).map(Content::Contract).map_err(words),
+        ACCOUNT_MOVE => serde_json::from_slice(json).map(Content::Transfer).map_err(words),
+        other => Err(format!("unknown document kind '{other}'; use Catalogue, Hierarchy, Contract or {ACCOUNT_MOVE}")),
+    }
+}
+
+/// Reads the documents of a request and sorts them into the order in which they are applied.
+pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Refusal> {
+    if documents.is_empty() || documents.len() > JOB_DOCUMENTS_MAX {
+        let detail = format!("the job has {} documents; a job must have 1 to {JOB_DOCUMENTS_MAX}", documents.len());
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    let mut parsed = Vec::with_capacity(documents.len());
+    for (position, document) in documents.into_iter().enumerate() {
+        let source = if document.source.is_empty() { format!("document {position}") } else { document.source };
+        let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("{source}: {why}"));
+        let translated = db8d293::translate_json_document(&document.kind, &document.json);
+        let content = content_of(&document.kind, translated.as_deref().unwrap_or(&document.json)).map_err(invalid)?;
+        let canonical = match &content {
+            Content::Catalogue(document) => Ok(document.canonical()),
+            Content::Hierarchy(document) => Ok(document.canonical()),
+            Content::Contract(document) => Ok(document.canonical()),
+            Content::Transfer(transfer) => serde_json::to_vec(transfer),
+        };
+        let bytes = Bytes::from(canonical.map_err(|error| invalid(error.to_string()))?);
+        if bytes.len() > DOCUMENT_BYTES_MAX {
+            let detail = format!(
+                "{source}: the document has {} bytes, but the limit is {DOCUMENT_BYTES_MAX}; split it",
+                bytes.len()
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        let hash = *blake3::hash(&bytes).as_bytes();
+        parsed.push(ParsedDocument { position, source, content, bytes, hash });
+    }
+    parsed.sort_by_key(|document| (document.rank(), document.position));
+    Ok(parsed)
+}
+
+/// Checks every document by itself and against the others and what is known. Nothing is applied where one is wrong.
+pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Result<(), ApiError> {
+    let mut found = Vec::new();
+    let mut catalogues: BTreeMap<String, Arc<Catalogue>> = BTreeMap::new();
+    let mut hierarchies: BTreeMap<String, String> = BTreeMap::new();
+    let mut claimed = BTreeMap::new();
+    for document in documents {
+        let problems = match &document.content {
+            Content::Catalogue(catalogue) => check_catalogue(context, catalogue, &mut catalogues).await?,
+            Content::Hierarchy(hierarchy) => {
+                hierarchies.insert(hierarchy.root.to_string(), hierarchy.catalogue.to_string());
+                let mut problems = hierarchy.check();
+                problems.extend(check_members(context, hierarchy, &mut claimed).await?);
+                if known(context, &mut catalogues, hierarchy.catalogue.as_str()).await?.is_none() {
+                    problems.push(unknown(
+                        "catalogue",
+                        format!("catalogue '{}' does not exist", hierarchy.catalogue),
+                        "apply it first, or include it in the same job",
+                    ));
+                }
+                problems
+            }
+            Content::Contract(contract) => check_contract(context, contract, &hierarchies, &mut catalogues).await?,
+            Content::Transfer(transfer) => check_transfer(context, transfer).await?,
+        };
+        let errors = problems.into_iter().filter(|problem| problem.severity == Severity::Error);
+        found.extend(errors.map(|problem| format!("{}: {problem}", document.source)));
+    }
+    if found.is_empty() {
+        return Ok(());
+    }
+    let more = found.len().saturating_sub(PROBLEMS_MAX);
+    found.truncate(PROBLEMS_MAX);
+    if more > 0 {
+        found.push(format!("and {more} more"));
+    }
+    Err(Refusal::new(Reason::InvalidDocument, found.join("\n")).into())
+}
+
+/// Checking a document may take a second, in which this thread serves others.
+async fn on_worker<T: Send + 'static>(
+    context: &Context,
+    check: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    let checked = workers::run(context.workers.as_ref(), check).await;
+    checked.map_err(|lost| ApiError::unavailable(lost.to_string()))
+}
+
+fn unknown(field: &str, message: String, help: &str) -> Problem {
+    Problem { path: vec![PathPart::Key(field.into())], message, help: Some(help.to_owned()), severity: Severity::Error }
+}
+
+/// The newest version of a catalogue; `None` where the cluster has none of that name.
+pub async fn newest_catalogue(context: &Arc<Context>, name: &str) -> Result<Option<Arc<Catalogue>>, ApiError> {
+    // It may have been applied a moment ago, through another node.
+    if context.meta.state().catalogue(name).is_none() {
+        calls::latest_map(context).await?;
+    }
+    known(context, &mut BTreeMap::new(), name).await
+}
+
+/// The newest version of a catalogue: from this job, else from the meta group.
+async fn known(
+    context: &Arc<Context>,
+    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
+    name: &str,
+) -> Result<Option<Arc<Catalogue>>, ApiError> {
+    if let Some(catalogue) = catalogues.get(name) {
+        return Ok(Some(catalogue.clone()));
+    }
+    let state = context.meta.state();
+    let Some(row) = state.catalogue(name) else { return Ok(None) };
+    let hash: Hash =
+        row.hash.as_ref().try_into().map_err(|_| ApiError::unavailable("the stored hash of a catalogue is corrupt"))?;
+    blobs::catalogue(context, &hash).await.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
+    let compiled = context.catalogues.catalogue(&hash);
+    if let Some(compiled) = &compiled {
+        catalogues.insert(name.to_owned(), compiled.clone());
+    }
+    Ok(compiled)
+}
+
+async fn check_catalogue(
+    context: &Arc<Context>,
+    document: &CatalogueDocument,
+    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
+) -> Result<Vec<Problem>, ApiError> {
+    let own = document.clone();
+    let compile = move || {
+        let compiled = Catalogue::compile(&own)?;
+        let problems = shared::check::check_catalogue(&compiled);
+        if problems.iter().any(Problem::is_error) { Err(problems) } else { Ok(compiled) }
+    };
+    let compiled = match on_worker(context, compile).await? {
+        Ok(compiled) => compiled,
+        Err(problems) => return Ok(problems),
+    };
+    let before = known(context, catalogues, document.name.as_str()).await?;
+    if before.as_ref().is_some_and(|own| own.effective > compiled.effective)
+        && backdating::is_allowed(context, &compiled).await?
+    {
+        return Ok(Vec::new());
+    }
+    if before.as_ref().is_some_and(|own| !own.changed_meters(&compiled).is_empty()) && !is_upgraded(context).await {
+        return Err(ApiError::unavailable(
+            "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
+             upgrade and try again",
+        ));
+    }
+    let own = document.clone();
+    let mut problems =
+        before.as_ref().map(|own| own.check_begun_plans(&compiled, context.clock.now())).unwrap_or_default();
+    if problems.is_empty() {
+        let successor = move || before.map(|before| before.check_successor(&own)).unwrap_or_default();
+        problems = on_worker(context, successor).await?;
+    }
+    problems.extend(check_left_behind(context, document).await?);
+    catalogues.insert(document.name.to_string(), Arc::new(compiled));
+    Ok(problems)
+}
+
+/// Customers that stay on the version before must be there: a misspelt one would get the new prices.
+async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument) -> Result<Vec<Problem>, ApiError> {
+    if document.not_for.is_empty() {
+        return Ok(Vec::new());
+    }
+    let asked = RosterQuery { roots: document.not_for.clone(), details: true, ..RosterQuery::default() };
+    let parts = roster::all(context, &asked, |_| Freshness::Linearizable).await?;
+    let rows = parts.into_iter().flat_map(|part| part.rows);
+    let of_list = rows.filter(|row| row.catalogue.as_ref().is_some_and(|own| own.name == document.name.as_str()));
+    let customers: BTreeSet<AccountId> = of_list.map(|row| row.root).collect();
+    let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
+    let problem = |root: &AccountId| {
+        let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
+        unknown(
+            "not_for",
+            message,
+            "in `not_for`, list only customers that use this catalogue, as shown by 'accounts list'",
+        )
+    };
+    Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
+}
+
+/// Accounts that belong to another hierarchy at a time at which this one names them: of this job, or by the directory
+/// as this node knows it. The directory's own slots decide in the end; here the answer comes before anything is
+/// applied.
+async fn check_members(
+    context: &Arc<Context>,
+    hierarchy: &HierarchyDocument,
+    claimed: &mut BTreeMap<String, Vec<Membership>>,
+) -> Result<Vec<Problem>, ApiError> {
+    let members = members(hierarchy);
+    let ids =
+        members.keys().map(|account| AccountId::new(account).map_err(|error| ApiError::invalid(error.to_string())));
+    let ids: Vec<AccountId> = ids.collect::<Result<_, _>>()?;
+    let mut problems = Vec::new();
+    // What a replica that lags takes for a conflict may be settled already: it is asked afresh before that is said.
+    for fresh in [false, true] {
+        problems.clear();
+        let known = directory::memberships(context, &ids, fresh).await?;
+        for ((account, periods), known) in members.iter().zip(&known) {
+            let of_job = claimed.get(account).into_iter().flatten();
+            let other = known.iter().chain(of_job).find(|membership| {
+                membership.root != hierarchy.root && periods.iter().any(|period| period.overlaps(&membership.period))
+            });
+            let Some(other) = other else { continue };
+            problems.push(unknown(
+                "accounts",
+                format!(
+                    "account '{account}' {} during a period in which this hierarchy also lists it",
+                    belongs_to(&other.root)
+                ),
+                "end the account's membership in the other hierarchy first, or set `from` and `until` on the account \
+                 so that it belongs to only one hierarchy at a time",
+            ));
+        }
+        if problems.is_empty() {
+            break;
+        }
+    }
+    if problems.is_empty() {
+        problems = check_payers(context, hierarchy).await?;
+    }
+    for (account, periods) in members {
+        let own = periods.into_iter().map(|period| Membership { root: hierarchy.root.clone(), period });
+        claimed.entry(account).or_default().extend(own);
+    }
+    Ok(problems)
+}
+
+/// Payers that have been payers of another customer. Each customer numbers its payers' bills from 1, so two bills
+/// would have one number.
+async fn check_payers(context: &Arc<Context>, hierarchy: &HierarchyDocument) -> Result<Vec<Problem>, ApiError> {
+    let (payers, mut problems) = (hierarchy.payers(), Vec::new());
+    for (payer, known) in payers.iter().zip(directory::memberships(context, &payers, false).await?) {
+        for other in known.iter().map(|own| &own.root).filter(|root| **root != hierarchy.root) {
+            let request =
+                proto::ListPayersRequest { customer: other.to_string(), payer: payer.to_string(), freshness: None };
+            match context.client.list_payers(request).await {
+                Err(Error::Refused { .. }) => continue,
+                Err(error) => return Err(ApiError::unavailable(error.to_string())),
+                Ok(_) => (),
+            }
+            let message = format!(
+                "payer '{payer}' {} as a payer; two customers cannot share a payer name, because the name is part of \
+                 bill numbers",
+                belongs_to(other)
+            );
+            problems.push(unknown("payers", message, "give this payer another name"));
+            break;
+        }
+    }
+    Ok(problems)
+}
+
+/// A hierarchy as its document tells it.
+fn tree_of(json: &[u8]) -> Result<Hierarchy, ApiError> {
+    let document = HierarchyDocument::from_json(json)
+        .map_err(|error| ApiError::unavailable(format!("a stored hierarchy document cannot be read: {error}")))?;
+    Ok(Hierarchy::create(&document))
+}
+
+async fn check_contract(
+    context: &Arc<Context>,
+    contract: &ContractDocument,
+    hierarchies: &BTreeMap<String, String>,
+    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
+) -> Result<Vec<Problem>, ApiError> {
+    let root = contract.root.as_str();
+    let mut hierarchy = None;
+    let catalogue = match hierarchies.get(root) {
+        Some(catalogue) => Some(catalogue.clone()),
+        None => {
+            // From whichever node has it.
+            let known = match context.client.documents(&contract.root, None).await {
+                Ok(known) => Some(known),
+                Err(Error::Refused { code, .. }) if code == Reason::UnknownCustomer.code() => None,
+                Err(error) => return Err(ApiError::unavailable(error.to_string())),
+            };
+            hierarchy = known.map(|known| tree_of(&known.hierarchy)).transpose()?;
+            hierarchy.as_ref().map(|hierarchy| hierarchy.catalogue.to_string())
+        }
+    };
+    let Some(catalogue) = catalogue else {
+        let message = format!("customer '{root}' has no hierarchy");
+        return Ok(vec![unknown("customer", message, "apply it first, or include it in the same job")]);
+    };
+    let compiled = known(context, catalogues, &catalogue).await?;
+    let own = contract.clone();
+    let profile = super::recipient::profile_for(context, &contract.root, compiled.as_deref()).await?;
+    on_worker(context, move || super::recipient::check_contract(own, &profile, compiled.as_deref(), hierarchy.as_ref()))
+        .await
+}
+
+/// Whether the directory has the account where the way begins. Dates and what they would leave behind are for the
+/// roots' shards to say.
+async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocument) -> Result<Vec<Problem>, ApiError> {
+    let known = directory::memberships(context, std::slice::from_ref(&transfer.account), true).await?;
+    let owner = known.iter().flatten().find(|own| own.period.contains(transfer.at)).map(|own| &own.root);
+    let message = match owner {
+        Some(root) if *root == transfer.from && transfer.from != transfer.to => return Ok(Vec::new()),
+        Some(root) => {
+            format!(
+                "account '{}' {} at {}, not to '{}'",
+                transfer.account,
+                belongs_to(root),
+                transfer.at,
+                transfer.from
+            )
+        }
+        None => format!("account '{}' does not belong to any customer at {}", transfer.account, transfer.at),
+    };
+    let help = format!(
+        "run 'reckoner accounts show {}' to find the customer that owns the account on the date of the move, then \
+         move the account from that customer",
+        transfer.account
+    );
+    Ok(vec![unknown("from", message, &help)])
+}
+
+/// The steps of a job, in their order, under the shard map of now.
+pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
+    let rows = documents.iter().map(|document| DocumentRow {
+        kind: document.kind().to_owned(),
+        hash: Bytes::copy_from_slice(&document.hash),
+        position: document.position as u32,
+    });
+
+    // Every document is staged first; its kind decides which steps follow, and on which shards.
+    let mut steps = Vec::new();
+    for (index, document) in documents.iter().enumerate() {
+        let name = document.name();
+        let mut step = |kind: StepKind, verb: &str, shard: Option<ShardId>| {
+            steps.push(StepRow {
+                kind: kind as i32,
+                name: format!("{verb} {name}"),
+                shard: shard.map(|shard| shard.0),
+                document: index as u32,
+                state: StepState::Waiting as i32,
+                ..StepRow::default()
+            });
+        };
+
+        step(StepKind::Stage, "stage", None);
+        match &document.content {
+            Content::Catalogue(_) => {
+                step(StepKind::Register, "register", None);
+                map.shards().into_iter().for_each(|shard| step(StepKind::Activate, "activate", Some(shard)));
+            }
+            Content::Hierarchy(hierarchy) => {
+                step(StepKind::Hierarchy, "put", Some(map.shard_of(slot_of(hierarchy.root.as_str()))));
+                let shards: BTreeSet<ShardId> =
+                    members(hierarchy).into_keys().map(|account| map.shard_of(slot_of(&account))).collect();
+                shards.into_iter().for_each(|shard| step(StepKind::Directory, "list accounts of", Some(shard)));
+            }
+            Content::Contract(contract) => {
+                step(StepKind::Contract, "put", Some(map.shard_of(slot_of(contract.root.as_str()))));
+            }
+            Content::Transfer(transfer) => {
+                step(StepKind::TransferAccount, "move", Some(map.shard_of(slot_of(transfer.from.as_str()))));
+            }
+        }
+    }
+
+    // A price list is in force for all its customers or for none.
+    if let Some(first) = steps.iter().position(|step: &StepRow| step.kind() == StepKind::Register) {
+        let name = "ask all shards about the catalogues".to_owned();
+        steps.push(StepRow { kind: StepKind::Hold as i32, name, ..steps[first].clone() });
+    }
+
+    // Kind by kind, so that steps of a kind can go together: everything is on disk before anything is put.
+    steps.sort_by_key(|step| step.kind);
+    JobRow { id: id.to_owned(), documents: rows.collect(), steps, done: 0 }
+}
+
+/// Every account that a document speaks of, with its periods of membership. A whole one speaks of root and payers too.
+pub fn members(hierarchy: &HierarchyDocument) -> BTreeMap<String, Vec<Period>> {
+    let always = Period { from: Timestamp(i64::MIN), until: Timestamp(i64::MAX) };
+    let mut members: BTreeMap<String, Vec<Period>> = BTreeMap::new();
+    for account in &hierarchy.accounts {
+        members.entry(account.id.to_string()).or_default().push(account.period());
+    }
+    for account in hierarchy.payers().iter().chain([&hierarchy.root]).filter(|_| !hierarchy.partial) {
+        members.entry(account.to_string()).or_insert_with(|| vec![always]);
+    }
+    members
+}

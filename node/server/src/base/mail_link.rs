@@ -1,0 +1,64 @@
+//! The token in an email's link to the customer's page. It is signed instead of stored, because a cluster cannot store
+//! a token for every email.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use reckoner_sdk::trust::secret::Secret;
+use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
+
+pub const PREFIX: &str = "rk_link_";
+
+/// A link outlasts the usual 30 days to pay.
+pub const LIFETIME: i64 = 60 * DAY;
+
+/// Access to one customer's page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MailLink {
+    pub customer: String,
+    /// Only whole seconds count.
+    pub issued_at: Timestamp,
+}
+
+impl MailLink {
+    /// The signature, and then the time and the customer.
+    pub fn token(&self, secret: &Secret) -> String {
+        let content = format!("{} {}", self.issued_at.0 / SECOND, self.customer);
+        format!(
+            "{PREFIX}{}",
+            URL_SAFE_NO_PAD.encode([signature(secret, &content).as_bytes(), content.as_bytes()].concat())
+        )
+    }
+
+    /// `None` unless this cluster has signed the token.
+    pub fn of_token(token: &str, secret: &Secret) -> Option<MailLink> {
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let (signed, content) = bytes.split_at_checked(blake3::OUT_LEN)?;
+        // blake3 compares its hashes in constant time.
+        let content = str::from_utf8(content).ok().filter(|content| signature(secret, content) == *signed)?;
+        let (second, customer) = content.split_once(' ')?;
+        Some(MailLink { customer: customer.to_owned(), issued_at: Timestamp(second.parse::<i64>().ok()? * SECOND) })
+    }
+}
+
+fn signature(secret: &Secret, content: &str) -> blake3::Hash {
+    blake3::keyed_hash(&secret.derive("links in emails"), content.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unchanged_token_of_this_cluster_is_accepted() {
+        let (secret, link) =
+            (Secret::new(&"a".repeat(64)), MailLink { customer: "Big Corp".to_owned(), issued_at: Timestamp(SECOND) });
+        let token = link.token(&secret);
+        assert_eq!(MailLink::of_token(&token, &secret), Some(link));
+        assert_eq!(MailLink::of_token(&token, &Secret::new(&"b".repeat(64))), None);
+        for at in 0..token.len() {
+            let other = if &token[at..=at] == "A" { "Q" } else { "A" };
+            assert_eq!(MailLink::of_token(&format!("{}{other}{}", &token[..at], &token[at + 1..]), &secret), None);
+            assert_eq!(MailLink::of_token(&token[..at], &secret), None);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! What is written to the audit log: a call before it is carried out, its result after, and refusals. The chain is made
+//! by the meta group's machine.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use reckoner_sdk::task;
+use reckoner_sdk::trust::token::sha256;
+use reckoner_shard::base::hash::hex;
+use reckoner_shard::base::time::Timestamp;
+use serde_json::{Map, Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::caller::{self, Caller};
+use crate::base::error::ApiError;
+use crate::contract::{fields, json_out};
+use crate::drive::moves::rebalancer;
+use crate::routing::context::Context;
+use crate::tables::access_rows::{AccessChange, Change};
+use crate::tables::command::{Command, Outcome};
+use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
+use reckoner_sdk::proto::Form;
+
+/// An answer waits no longer for its result to be written.
+const RESULT_PATIENCE: Duration = Duration::from_secs(1);
+
+/// So often a result is proposed, a second apart: an election is over by then.
+const RESULT_TRIES: usize = 5;
+
+/// Refusals that one node writes in a minute; strangers must not flush the log. Metrics count them all.
+const REFUSALS_MAX: usize = 10;
+
+/// Of a request, texts are cut to so many characters and lists to so many items; its hash stands for all of it.
+const TEXT_MAX: usize = 128;
+const ITEMS_MAX: usize = 4;
+
+/// Changes tokens or the audit log, wherever the meta group is led.
+pub async fn change(context: &Arc<Context>, change: Change) -> Result<Outcome, ApiError> {
+    rebalancer::propose(context, Command::Access(AccessChange { change: Some(change) })).await
+}
+
+/// Writes that a call is about to be carried out, and answers the number of the entry.
+pub async fn begin(
+    context: &Arc<Context>,
+    caller: &Caller,
+    call: &str,
+    request: &DynamicMessage,
+    encoded: Option<&[u8]>,
+) -> Result<u64, ApiError> {
+    let mut about = json_out::outline(request, ITEMS_MAX);
+    remove_private(&mut about, &request.descriptor());
+    let about = shortened(about.into());
+    let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
+    let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
+    let written = write(context, entry).await.map_err(|error| {
+        ApiError::unavailable(format!(
+            "the request was not executed because the audit log cannot be written: {}",
+            error.words().1
+        ))
+    });
+    Ok(written?.audit_entry)
+}
+
+/// Removes private fields at any depth, such as the names in the rows of an import.
+fn remove_private(members: &mut Map<String, Value>, message: &MessageDescriptor) {
+    for field in fields::of(message) {
+        if field.has(Form::Private) {
+            members.shift_remove(&field.name);
+        } else if let (fields::Shape::Object(inner), Some(value)) = (&field.shape, members.get_mut(&field.name)) {
+            let items = if let Value::Array(items) = value { &mut items[..] } else { std::slice::from_mut(value) };
+            items.iter_mut().filter_map(Value::as_object_mut).for_each(|item| remove_private(item, inner));
+        }
+    }
+}
+
+/// Writes what came of the call of that entry.
+pub async fn end(context: &Arc<Context>, entry: u64, result: &str) {
+    let (context, result) = (Arc::downgrade(context), json!({ "of": entry, "result": result }));
+    let writing = task::spawn(async move {
+        for _ in 0..RESULT_TRIES {
+            let Some(context) = context.upgrade().filter(|context| !context.stopping.is_cancelled()) else { return };
+            if write(&context, result.clone()).await.is_ok() {
+                return;
+            }
+            drop(context);
+            sleep(Duration::from_secs(1)).await;
+        }
+    });
+    // The task goes on by itself.
+    let _ = timeout(RESULT_PATIENCE, writing).await;
+}
+
+/// The refusals of this minute that were written.
+#[derive(Default)]
+pub struct RefusalLog(Mutex<(Option<Instant>, BTreeSet<Attempt>)>);
+
+/// Who was refused, from where, and for which reason.
+type Attempt = (String, IpAddr, String);
+
+impl RefusalLog {
+    /// Writes the first refusal of a caller, address and reason in a minute. Nobody waits for it.
+    pub fn note(&self, context: &Arc<Context>, who: String, from: IpAddr, call: &str, error: &ApiError) {
+        let (reason, detail) = error.words();
+        let (since, written) = &mut *self.0.lock();
+        if since.is_none_or(|since| since.elapsed() >= Duration::from_secs(60)) {
+            (*since, *written) = (Some(Instant::now()), BTreeSet::new());
+        }
+        // Strangers get half of the room, so that they cannot hide what a token tries.
+        let room = if who == NOBODY { REFUSALS_MAX / 2 } else { REFUSALS_MAX };
+        if written.len() < room && written.insert((who.clone(), from, reason.clone())) {
+            let entry =
+                shortened(json!({ "who": who, "from": from, "call": call, "result": reason, "detail": detail }));
+            let context = context.clone();
+            task::spawn(async move { drop(write(&context, entry).await) });
+        }
+    }
+}
+
+/// Who a caller is that has not shown it.
+pub const NOBODY: &str = "nobody";
+
+async fn write(context: &Arc<Context>, entry: Value) -> Result<Outcome, ApiError> {
+    let (now, entry) = (caller::now(context).0, entry.to_string());
+    let at = Timestamp(now - now % 1_000_000);
+    change(context, Change::Audit(format!("\"at\":\"{at}\",{}", &entry[1..entry.len() - 1]))).await
+}
+
+fn shortened(value: Value) -> Value {
+    let says_something = |(_, value): &(String, Value)| *value != "" && *value != json!([]);
+    match value {
+        Value::String(text) => text.chars().take(TEXT_MAX).collect::<String>().into(),
+        Value::Array(items) => {
+            let more =
+                items.len().checked_sub(ITEMS_MAX).filter(|more| *more > 0).map(|more| format!("{more} more").into());
+            items.into_iter().take(ITEMS_MAX).map(shortened).chain(more).collect()
+        }
+        Value::Object(members) => Value::Object(
+            members.into_iter().filter(says_something).map(|(name, own)| (name, shortened(own))).collect(),
+        ),
+        other => other,
+    }
+}

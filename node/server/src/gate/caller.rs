@@ -1,0 +1,261 @@
+//! Who makes a call, as the gate found out; services ask it what the caller may see.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use reckoner_sdk::proto::{Grant, Role, Token};
+use reckoner_shard::account::directory::hide_owners;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::billing::sales::{COMMISSION, MARKETPLACE, PROCEEDS};
+use tokio::sync::Semaphore;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Status};
+
+use super::grant::{ROLES, allows};
+use super::rates::Rate;
+use crate::base::error::ApiError;
+use crate::peers::clock_sync;
+use crate::routing::context::Context;
+
+/// The header in which a node passes on whose call it makes.
+pub const ON_BEHALF_KEY: &str = "reckoner-caller-bin";
+
+/// Topics that one token watches on a node: a quarter of all.
+pub const CALLER_WATCHES_MAX: usize = 128;
+
+/// Changes that a customer's link asks for in an hour and on one node. Each is written to the audit log, whose older
+/// entries a customer must not push out.
+const CUSTOMER_CHANGES_MAX: u32 = 20;
+
+/// Calls a second of one link to a customer's page.
+pub const LINK_CALLS_PER_SECOND: u32 = 30;
+
+/// How a caller proved who it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallerKind {
+    /// A node. Where it calls for somebody else, its own gate has checked and recorded the call.
+    Node,
+    /// An administrator with the cluster's secret.
+    Secret,
+    Token,
+    Jwt,
+    /// A customer who has followed the link in an email.
+    MailLink,
+}
+
+/// Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub kind: CallerKind,
+    pub from: IpAddr,
+    pub(super) account: Arc<CallerAccount>,
+}
+
+/// What all calls of one token share on this node.
+#[derive(Debug)]
+pub(super) struct CallerAccount {
+    pub token: Token,
+    pub grant: Grant,
+    pub calls: Rate,
+    pub records: Rate,
+    changes: Rate,
+    watches: Arc<Semaphore>,
+}
+
+impl CallerAccount {
+    pub fn new(token: Token) -> Arc<CallerAccount> {
+        let grant = token.grant.clone().unwrap_or_default();
+        let (calls, records) = (Rate::new(grant.calls_per_second), Rate::new(grant.records_per_second));
+        let is_customer = grant.roles.contains(&Role::Customer.into());
+        let changes = Rate::within(Duration::from_secs(3_600), if is_customer { CUSTOMER_CHANGES_MAX } else { 0 });
+        Arc::new(CallerAccount {
+            token,
+            grant,
+            calls,
+            records,
+            changes,
+            watches: Arc::new(Semaphore::new(CALLER_WATCHES_MAX)),
+        })
+    }
+
+    /// Of whoever holds the secret.
+    pub fn of_secret() -> Arc<CallerAccount> {
+        let grant = Grant { roles: ROLES.map(|role| role as i32).into(), ..Grant::default() };
+        CallerAccount::new(Token { name: "the cluster's secret".to_owned(), grant: Some(grant), ..Token::default() })
+    }
+}
+
+/// The caller and the message of a request that has passed the gate.
+pub fn split<T>(request: Request<T>) -> Result<(Caller, T), ApiError> {
+    let (_, mut extensions, message) = request.into_parts();
+    Ok((
+        extensions.remove().ok_or_else(|| ApiError::unauthenticated("the request has not been authenticated"))?,
+        message,
+    ))
+}
+
+/// The time by which tokens end: one wrong clock must not end them all on its node.
+pub fn now(context: &Context) -> Timestamp {
+    clock_sync::read(context, &context.voters()).map_or_else(|| context.clock.now(), |reading| reading.now)
+}
+
+impl Caller {
+    /// Its token, or what stands for one.
+    pub fn token(&self) -> &Token {
+        &self.account.token
+    }
+
+    pub fn grant(&self) -> &Grant {
+        &self.account.grant
+    }
+
+    /// As the audit log and refusals name it.
+    pub fn name(&self) -> String {
+        let Token { id, name, .. } = self.token();
+        match id.as_str() {
+            "" => name.clone(),
+            _ if id.starts_with("jwt:") => format!("JWT of {name}"),
+            _ => format!("token {name} ({id})"),
+        }
+    }
+
+    /// Whether it is held to some customers.
+    pub fn is_confined(&self) -> bool {
+        !self.grant().customers.is_empty()
+    }
+
+    /// Whether it is held to some services, as a marketplace seller is.
+    pub fn is_sellers(&self) -> bool {
+        !self.grant().services.is_empty()
+    }
+
+    /// Checks the service and the usage type of a record.
+    pub fn check_service(&self, service: &str, usage_type: &str) -> Result<(), Refusal> {
+        let own = &self.grant().services;
+        let detail = if !allows(own, service) {
+            format!("{} may send usage only for service {}, not for '{service}'", self.name(), own.join(", "))
+        } else if (self.is_confined() || self.is_sellers())
+            && service == MARKETPLACE
+            && [PROCEEDS, COMMISSION].contains(&usage_type)
+        {
+            // A seller could otherwise write its own payout.
+            format!("a restricted token may not send a seller's {usage_type}; Reckoner counts them when buyers pay")
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::new(Reason::UnknownMeter, detail))
+    }
+
+    /// Producers are shared by all services, so a seller's numbered rows and restated totals need its own.
+    pub fn check_own_producers(&self) -> Result<(), ApiError> {
+        if self.is_sellers() && self.grant().producers.is_empty() {
+            return Err(ApiError::forbidden(
+                "this token is restricted to specific services, so it can send only records with an `id`; for sequence \
+                 numbers and restated totals, use a token that is also restricted to specific producers",
+            ));
+        }
+        Ok(())
+    }
+
+    pub fn may_see(&self, customer: &str) -> bool {
+        allows(&self.grant().customers, customer)
+    }
+
+    /// Whether another's customer exists is none of the caller's business, so the answer is the same either way.
+    pub fn check_customer(&self, customer: &str) -> Result<(), Refusal> {
+        let unknown =
+            || Refusal::new(Reason::UnknownCustomer, format!("there is no customer '{customer}' for this token"));
+        self.may_see(customer).then_some(()).ok_or_else(unknown)
+    }
+
+    pub fn check_producer(&self, producer: &str) -> Result<(), ApiError> {
+        let (name, own) = (|| self.name(), &self.grant().producers);
+        let other = || {
+            ApiError::forbidden(format!(
+                "{} may send usage only as producer {}, not as '{producer}'",
+                name(),
+                own.join(", ")
+            ))
+        };
+        allows(own, producer).then_some(()).ok_or_else(other)
+    }
+
+    /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
+    pub fn check_numbering(&self) -> Result<(), ApiError> {
+        self.check_own_producers()?;
+        let next = "give each usage record an `id` instead of a sequence number, or use a token that is also \
+            restricted to specific producers";
+        let shared = || {
+            ApiError::forbidden(format!(
+                "this token is restricted to specific customers, so it cannot send records with sequence numbers (one \
+                 producer's sequence covers all customers); {next}"
+            ))
+        };
+        (!self.is_confined() || !self.grant().producers.is_empty()).then_some(()).ok_or_else(shared)
+    }
+
+    /// A refusal's text without the names of other customers.
+    pub fn hide_others(&self, detail: &str) -> String {
+        hide_owners(detail, |owner| self.may_see(owner))
+    }
+
+    /// Room for the topics of its streams on this node.
+    pub fn watches(&self) -> &Arc<Semaphore> {
+        &self.account.watches
+    }
+
+    /// Counts records against the caller's rate.
+    pub fn take_records(&self, records: u32) -> Result<(), ApiError> {
+        self.account.records.take(records).map_err(|wait| {
+            let (name, rate) = (self.name(), self.account.records.most);
+            ApiError::rate_limited(
+                format!("{name} is limited to {rate} records per second; send these records again later"),
+                wait,
+            )
+        })
+    }
+
+    /// Counts a call that goes into the audit log.
+    pub(super) fn take_change(&self) -> Result<(), ApiError> {
+        let why = || {
+            format!(
+                "a link to a customer's billing page is limited to {CUSTOMER_CHANGES_MAX} changes \
+            per hour; try again later"
+            )
+        };
+        self.account.changes.take(1).map_err(|wait| ApiError::rate_limited(why(), wait))
+    }
+
+    /// Whether its token has not ended and is not revoked, as far as this node knows.
+    pub fn check_valid(&self, context: &Context) -> Result<(), ApiError> {
+        let ended = |how: &str| Err(ApiError::unauthenticated(format!("{} {how}; get a new token", self.name())));
+        let end = match self.kind {
+            CallerKind::Node | CallerKind::Secret => None,
+            CallerKind::Jwt => self.token().expires_at_ns,
+            CallerKind::MailLink => {
+                let revoked = context.meta.state().commerce().links_revoked.get(&self.grant().customers[0]).copied();
+                if revoked.is_some_and(|at| self.token().created_at_ns <= Some(at.0)) {
+                    return ended("was revoked");
+                }
+                self.token().expires_at_ns
+            }
+            CallerKind::Token => match context.meta.state().access().token(&self.token().id) {
+                Some(row) => row.token.expires_at_ns,
+                None => return ended("was revoked"),
+            },
+        };
+        match end.filter(|end| now(context).0 >= *end) {
+            Some(end) => ended(&format!("expired at {}", Timestamp(end))),
+            None => Ok(()),
+        }
+    }
+
+    /// The same stream, which ends with an error once the token has.
+    pub fn while_valid<T: Send + 'static>(self, context: &Arc<Context>, stream: BoxStream<T>) -> BoxStream<T> {
+        let context = context.clone();
+        stream.map(move |item| self.check_valid(&context).map_err(Status::from).and(item)).boxed()
+    }
+}

@@ -1,0 +1,86 @@
+//! Carries a request that the gate has admitted to the service: first on this node, then wherever a redirect points.
+//! So callers of HTTP never hear who leads what.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use prost::Message as _;
+use prost_reflect::DynamicMessage;
+use reckoner_sdk::client::MESSAGE_BYTES_MAX;
+use reckoner_sdk::error::Error;
+use tokio::time::{Instant, sleep};
+use tonic::codegen::BoxStream;
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Request, Status, Streaming};
+
+use crate::base::error::UNAVAILABLE_RETRY;
+use crate::contract::calls::Call;
+use crate::gate::caller::{Caller, ON_BEHALF_KEY};
+use crate::peers::calls;
+use crate::routing::context::Context;
+
+/// So long a call is tried again: an election. Every call of the contract is safe to repeat.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The one answer of a call.
+pub async fn unary(
+    context: &Arc<Context>,
+    caller: &Caller,
+    call: &'static Call,
+    request: &DynamicMessage,
+) -> Result<DynamicMessage, Status> {
+    let mut answers = streaming(context, caller, call, request).await?;
+    let answer = answers.next().await.unwrap_or_else(|| Err(Status::unknown("the call ended without a response")))?;
+    // A stream that is dropped before its end is reset, which costs its connection goodwill.
+    answers.next().await;
+    Ok(answer)
+}
+
+/// All answers of a call.
+pub async fn streaming(
+    context: &Arc<Context>,
+    caller: &Caller,
+    call: &'static Call,
+    request: &DynamicMessage,
+) -> Result<BoxStream<DynamicMessage>, Status> {
+    let (message, deadline) = (Bytes::from(request.encode_to_vec()), Instant::now() + PATIENCE);
+    let mut address = context.address.clone();
+    let answers = loop {
+        let status = match send(context, &address, caller, call, message.clone()).await {
+            Ok(answers) => break answers,
+            Err(status) => status,
+        };
+        let Error::Unavailable { redirect, .. } = Error::from_status(&status) else { return Err(status) };
+        if status.code() == Code::ResourceExhausted || Instant::now() >= deadline || context.stopping.is_cancelled() {
+            return Err(status);
+        }
+        let was_here = address == context.address;
+        let named = redirect.map(|redirect| redirect.leader_address).filter(|named| !named.is_empty());
+        address = match named {
+            Some(named) if was_here => named,
+            named => {
+                sleep(UNAVAILABLE_RETRY).await;
+                named.unwrap_or_else(|| context.client.routes().any())
+            }
+        };
+    };
+    let decode = |bytes| {
+        DynamicMessage::decode(call.method.output(), bytes).map_err(|error| Status::internal(error.to_string()))
+    };
+    Ok(answers.map(move |answer| answer.and_then(decode)).boxed())
+}
+
+async fn send(
+    context: &Context,
+    address: &str,
+    caller: &Caller,
+    call: &'static Call,
+    message: Bytes,
+) -> Result<Streaming<Bytes>, Status> {
+    let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
+    let mut request = Request::new(message);
+    request.metadata_mut().insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
+    Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner())
+}

@@ -1,0 +1,258 @@
+//! Any call of the contract over HTTP: path, parameters, headers and body become its request, and its answer becomes
+//! JSON, CSV or a stream of events.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use futures::{Stream, StreamExt as _};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use prost_reflect::{DynamicMessage, Value};
+use reckoner_sdk::proto::{FilePart, Form, Freshness};
+use reckoner_shard::base::hash::hex;
+use reckoner_shard::placement::slot_of;
+use serde_json::Value as Json;
+use tonic::Status;
+use tonic::codegen::BoxStream;
+
+use super::accept::bill_format;
+use super::body::{self, CSV, JSON, JSON_LINES, header_of};
+use super::forward;
+use super::problem::Problem;
+use crate::contract::calls::{Call, Route};
+use crate::contract::fields::{self, Field, Shape};
+use crate::contract::json_in::{self, Faults};
+use crate::contract::json_out;
+use crate::gate::caller::Caller;
+use crate::gate::check::Gate;
+use crate::routing::context::Context;
+
+/// Bytes of a body: a document of the largest size as people write it, and anything else.
+const DOCUMENT_BYTES_MAX: usize = 12 << 20;
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Of a body that has a list of objects, such as the rows of an import.
+const ROWS_BYTES_MAX: usize = 2 << 20;
+
+/// Seconds that a change waits for its job unless it is told otherwise.
+const WAIT_DEFAULT: u32 = 10;
+
+/// Carries out a call that the caller may make.
+pub async fn answer(
+    gate: &Gate,
+    caller: &Caller,
+    (call, route): (&'static Call, &Route),
+    parts: &Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    let context = &gate.context;
+    let (request, wants_csv) = request_of(context, call, route, parts, body).await?;
+    let entry = gate.admit(caller, call, &request, None).await?;
+
+    if call.method.is_server_streaming() {
+        let answers = forward::streaming(context, caller, call, &request).await.map_err(Problem::from);
+        gate.leave(entry, result_of(&answers)).await;
+        if call.answers_file() {
+            return file(answers?).await;
+        }
+        let events = caller.clone().while_valid(context, answers?).map(|answer| match answer {
+            Ok(answer) => event("progress", &json_out::object(&answer).into()),
+            Err(status) => event("problem", &Problem::from(status).json()),
+        });
+        return Ok(event_stream(events));
+    }
+    let answer = forward::unary(context, caller, call, &request).await.map_err(Problem::from);
+    gate.leave(entry, result_of(&answer)).await;
+    Ok(response_of(parts, &answer?, wants_csv))
+}
+
+/// One server-sent event.
+pub fn event(name: &str, data: &Json) -> String {
+    format!("event: {name}\ndata: {data}\n\n")
+}
+
+/// An answer that goes on for as long as there are events.
+pub fn event_stream(events: impl Stream<Item = String> + Send + 'static) -> Response {
+    let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
+    (headers, Body::from_stream(events.map(Ok::<_, Infallible>).boxed())).into_response()
+}
+
+/// The parts of a file as one body. A browser that shows it runs no script in it, and takes it for no page of the node.
+async fn file(parts: BoxStream<DynamicMessage>) -> Result<Response, Problem> {
+    let mut parts =
+        parts.map(|part| part?.transcode_to::<FilePart>().map_err(|error| Status::internal(error.to_string())));
+    let FilePart { content_type, name, .. } = parts.next().await.transpose()?.unwrap_or_default();
+    let way = if content_type.starts_with("text/html") { "inline" } else { "attachment" };
+    let name = utf8_percent_encode(&name, NON_ALPHANUMERIC)
+        .to_string()
+        .replace("%2D", "-")
+        .replace("%2E", ".")
+        .replace("%5F", "_");
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_DISPOSITION, format!("{way}; filename*=UTF-8''{name}")),
+        (header::CONTENT_SECURITY_POLICY, "sandbox".to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(parts.map(|part| part.map(|own| own.bytes)))).into_response())
+}
+
+fn result_of<T>(result: &Result<T, Problem>) -> &str {
+    result.as_ref().map_or_else(|problem| problem.reason.as_str(), |_| "ok")
+}
+
+/// The request, and whether CSV is asked for.
+async fn request_of(
+    context: &Context,
+    call: &Call,
+    route: &Route,
+    parts: &Parts,
+    body: Body,
+) -> Result<(DynamicMessage, bool), Problem> {
+    let (mut request, mut faults) = (DynamicMessage::new(call.method.input()), Faults::default());
+    let all = fields::of(&call.method.input());
+    for (name, value) in route.values(parts.uri.path()).unwrap_or_default() {
+        let field = all.iter().find(|field| field.descriptor.name() == name).expect("paths name fields");
+        match percent_decode_str(value).decode_utf8() {
+            Ok(text) => json_in::set_text(&mut request, field, &text, &mut faults),
+            Err(_) => faults.add(name, "the value is not valid UTF-8"),
+        }
+    }
+
+    // The other members stand in the body or in the query, never in both.
+    let (members, has_json_body) = (json_in::members_of(call), json_in::has_json_body(call, &route.verb));
+    let has_table = fields::of(&call.method.output()).iter().any(|field| field.has(Form::Table));
+    let mut parameters = body::parameters(parts);
+    let mut wants_csv = has_table && header_of(&parts.headers, "accept").starts_with(CSV);
+    for (_, format) in parameters.extract_if(.., |(name, _)| has_table && name == "format") {
+        wants_csv = format == "csv";
+        if !wants_csv && format != "json" {
+            faults.add("format", "expected json or csv");
+        }
+    }
+    set_parameters(&mut request, if has_json_body { &[] } else { &members }, &parameters, &mut faults);
+
+    if let Some(whole) = all.iter().find(|field| field.has(Form::Body)) {
+        let is_lines = call.method.name() == "SignUp";
+        body::media_type(parts, if is_lines { &[JSON_LINES] } else { &[JSON, "application/yaml"] })?;
+        request.set_field(&whole.descriptor, Value::Bytes(body::read(parts, body, DOCUMENT_BYTES_MAX).await?.into()));
+    } else if has_json_body {
+        let has_rows =
+            members.iter().any(|field| field.descriptor.is_list() && field.descriptor.kind().as_message().is_some());
+        let bytes_max = match (members.iter().any(|field| field.has(Form::File)), has_rows) {
+            (true, _) => DOCUMENT_BYTES_MAX,
+            (false, true) => ROWS_BYTES_MAX,
+            (false, false) => BODY_BYTES_MAX,
+        };
+        let text = body::read(parts, body, bytes_max).await?;
+        if !text.is_empty() {
+            body::media_type(parts, &[JSON])?;
+        }
+        json_in::set_object(&mut request, &members, if text.is_empty() { "{}" } else { &text }, "", &mut faults);
+    }
+
+    if call.name == "Bills.Print"
+        && parameters.is_empty()
+        && let Some(format) = bill_format(header_of(&parts.headers, "accept"))
+    {
+        request.set_field_by_name("format", Value::String(format.to_owned()));
+    }
+    all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
+    if parts.headers.contains_key(header::IF_MATCH) {
+        faults.add("if-match", "conditional requests are not supported; omit this header");
+    }
+    Problem::check(faults).map(|()| (request, wants_csv))
+}
+
+fn set_parameters(request: &mut DynamicMessage, allowed: &[&Field], given: &[(String, String)], faults: &mut Faults) {
+    let count = |name: &str| given.iter().filter(|(own, _)| own == name).count();
+    for (name, value) in given {
+        match allowed.iter().find(|field| field.name == *name) {
+            Some(field) if !field.descriptor.is_list() && count(name) > 1 => {
+                faults.add(name, "this parameter is specified more than once")
+            }
+            Some(field) => json_in::set_text(request, field, value, faults),
+            None => faults.add_unknown(name, allowed.iter().map(|field| field.name.as_str())),
+        }
+    }
+    for field in allowed.iter().filter(|field| field.has(Form::Needed) && count(&field.name) == 0) {
+        faults.add(&field.name, "this field is required");
+    }
+}
+
+/// Sets a field that a header speaks of, or that is drawn.
+fn set_from_headers(
+    context: &Context,
+    request: &mut DynamicMessage,
+    field: &Field,
+    parts: &Parts,
+    faults: &mut Faults,
+) {
+    let key = header_of(&parts.headers, "idempotency-key");
+    if field.has(Form::Key) && !key.is_empty() {
+        if request.has_field(&field.descriptor) && request.get_field(&field.descriptor).as_str() != Some(key) {
+            faults.add(
+                "idempotency-key",
+                format!(
+                    "the idempotency key header and the field `{}` have the same purpose but different values; set \
+                     only one of the two",
+                    field.name
+                ),
+            );
+        }
+        request.set_field(&field.descriptor, Value::String(key.to_owned()));
+    }
+    if field.has(Form::Random) && !request.has_field(&field.descriptor) {
+        request.set_field(&field.descriptor, Value::String(hex(&rand::random::<[u8; 32]>())));
+    }
+
+    // RFC 7240: a preference that is not understood is passed over.
+    if field.has(Form::Wait) {
+        let mut wishes = header_of(&parts.headers, "prefer").split(',').map(str::trim);
+        let stated = wishes
+            .find_map(|wish| if wish == "respond-async" { Some(0) } else { wish.strip_prefix("wait=")?.parse().ok() });
+        let seconds = stated.unwrap_or(if parts.method == "GET" { 0 } else { WAIT_DEFAULT });
+        request.set_field(&field.descriptor, Value::U32(seconds.saturating_mul(1_000)));
+    }
+
+    // Only a position in the customer's own shard says something; without one the read is linearizable.
+    if field.shape == Shape::Freshness {
+        let Some(positions) = body::at_least(parts) else {
+            return faults.add(
+                "reckoner-at-least",
+                "this header is not a valid log position; copy the position from the `reckoner-position` header of an \
+                 earlier response, such as 5.1.10.1",
+            );
+        };
+        let slot = request.get_field_by_name("customer").and_then(|customer| Some(slot_of(customer.as_str()?)));
+        let shard = slot.filter(|_| !positions.is_empty()).and_then(|slot| Some(context.meta.map()?.shard_of(slot).0));
+        let at_least = positions.into_iter().filter(|own| Some(own.shard) == shard).max_by_key(|own| own.index);
+        if let Value::Message(freshness) = request.get_field_mut(&field.descriptor) {
+            freshness.transcode_from(&Freshness { at_least }).expect("it is of that type");
+        }
+    }
+}
+
+/// The status is the worst that the answer says.
+fn response_of(parts: &Parts, answer: &DynamicMessage, wants_csv: bool) -> Response {
+    let positions = json_out::positions(answer);
+    if let Some(csv) = wants_csv.then(|| json_out::csv(answer)).flatten() {
+        return body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions);
+    }
+    let json = Json::from(json_out::object(answer));
+    let status = match json["state"].as_str().or(json["verdict"].as_str()) {
+        _ if parts.method == "GET" => StatusCode::OK,
+        Some("running" | "closing") => StatusCode::ACCEPTED,
+        Some("created") => StatusCode::CREATED,
+        _ if json["refused"].as_u64() > Some(0) => StatusCode::UNPROCESSABLE_ENTITY,
+        _ => StatusCode::OK,
+    };
+    let mut response = body::respond(parts, status, JSON, format!("{json}\n").into(), &positions);
+    if let Some(job) = json["job"].as_str().filter(|_| status == StatusCode::ACCEPTED) {
+        let location = format!("/v1/jobs/{}", utf8_percent_encode(job, NON_ALPHANUMERIC));
+        response.headers_mut().insert(header::LOCATION, location.parse().expect("it is encoded"));
+    }
+    response
+}

@@ -1,0 +1,4 @@
+//! Work on the data directory of a node that does not run.
+
+pub mod recover;
+pub mod restore;

@@ -1,0 +1,173 @@
+//! Builds a message and hands it to the SMTP server of the settings.
+
+use std::time::{Duration, SystemTime};
+
+use http::Uri;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::message::{Attachment, Mailbox, MultiPart, SinglePart};
+use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::client::{Tls, TlsParameters};
+use lettre::transport::smtp::{Error, PoolConfig};
+use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
+use reckoner_sdk::trust::secret::read_private;
+use reckoner_shard::base::time::Timestamp;
+use tokio::sync::Semaphore;
+
+use super::templates::Templates;
+use crate::base::config::{BadSetting, Config};
+use crate::outside::provider::is_this_machine;
+
+/// How long the server may take for one message.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Replies that concern the connection or our login, whatever the message: closing, no TLS, authentication.
+const SERVER_CODES: [u16; 6] = [421, 454, 530, 534, 535, 538];
+
+/// One email.
+#[derive(Clone, Debug)]
+pub struct Mail {
+    /// The same whenever this email is sent, so that a mail program can hide a duplicate.
+    pub id: String,
+    pub name: String,
+    pub address: String,
+    pub subject: String,
+    pub text: String,
+    /// The file name and the content of each PDF.
+    pub attachments: Vec<(String, Vec<u8>)>,
+}
+
+/// Why an email was not sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MailError {
+    /// The server takes no email at all.
+    Server(String),
+    /// This email may be accepted later.
+    Temporary(String),
+    Permanent(String),
+}
+
+/// A node's SMTP client and templates.
+pub struct Mailer {
+    pub templates: Templates,
+    transport: AsyncSmtpTransport<Tokio1Executor>,
+    from: Mailbox,
+    connections: Semaphore,
+}
+
+impl Mailer {
+    /// `None` if the settings name no SMTP server.
+    pub fn of(config: &Config) -> Result<Option<Mailer>, BadSetting> {
+        let Some(url) = &config.smtp_server else { return Ok(None) };
+        let bad = |setting| move |message: String| BadSetting { setting, message };
+        let from = config.mail_from.as_deref().and_then(|from| from.parse().ok()).ok_or_else(|| {
+            bad("mail_from")(
+                "email needs a valid sender; write it like: Example Cloud <billing@example.com>".to_owned(),
+            )
+        })?;
+        let (host, port, tls) = server_in(url, config.smtp_plaintext).map_err(bad("smtp_server"))?;
+        let pool = PoolConfig::new().max_size(config.smtp_connections);
+        let mut transport =
+            AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(host).port(port).tls(tls).pool_config(pool);
+        if let (Some(user), Some(file)) = (&config.smtp_user, &config.smtp_password_file) {
+            let password = read_private(file).map_err(|error| bad("smtp_password_file")(error.to_string()))?;
+            transport = transport.credentials(Credentials::new(user.clone(), password));
+        }
+        let templates = Templates::read(config.mail_templates.as_deref()).map_err(bad("mail_templates"))?;
+        let connections = Semaphore::new(config.smtp_connections as usize);
+        Ok(Some(Mailer { templates, transport: transport.build(), from, connections }))
+    }
+
+    pub async fn send(&self, mail: Mail, now: Timestamp) -> Result<(), MailError> {
+        let address = mail.address.clone();
+        let message = message_of(mail, &self.from, now).map_err(MailError::Permanent)?;
+        let _connection = self.connections.acquire().await;
+        let silent = |_| MailError::Server(format!("the SMTP server did not answer within {PATIENCE:?}"));
+        let sent = tokio::time::timeout(PATIENCE, self.transport.send(message)).await.map_err(silent)?;
+        sent.map(drop).map_err(|error| error_of(&error, &address))
+    }
+}
+
+/// The host, the port and the encryption of an `smtp://` or `smtps://` URL.
+fn server_in(url: &str, is_plaintext: bool) -> Result<(String, u16, Tls), String> {
+    let form =
+        "use the form smtp://HOST:587 for STARTTLS or smtps://HOST:465 for TLS, and put the login in `smtp_user`";
+    let uri = url.parse::<Uri>().ok().filter(|uri| uri.path().len() <= 1 && !url.contains(['@', '?']));
+    let parts = uri.as_ref().and_then(|uri| Some((uri.scheme_str()?, uri.authority()?)));
+    let parts = parts.filter(|(_, own)| own.port_u16().is_some() || own.as_str() == own.host());
+    let Some((scheme @ ("smtp" | "smtps"), authority)) = parts else {
+        return Err(format!("the URL is not valid; {form}"));
+    };
+    let host = authority.host().trim_matches(['[', ']']).to_owned();
+    let parameters = || TlsParameters::new(host.clone()).map_err(|error| error.to_string());
+    let (tls, port) = match scheme {
+        "smtps" => (Tls::Wrapper(parameters()?), 465),
+        _ if is_plaintext || is_this_machine(&host) => (Tls::None, 25),
+        _ => (Tls::Required(parameters()?), 587),
+    };
+    Ok((host, authority.port_u16().unwrap_or(port), tls))
+}
+
+fn message_of(mail: Mail, from: &Mailbox, now: Timestamp) -> Result<Message, String> {
+    let invalid = |_| "the customer's email address is not valid; correct it in the profile".to_owned();
+    let to = Mailbox::new(Some(header_text(&mail.name)), mail.address.parse().map_err(invalid)?);
+    let automatic = HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned());
+    let head = Message::builder()
+        .date(SystemTime::UNIX_EPOCH + Duration::from_nanos(now.0.unsigned_abs()))
+        .message_id(Some(format!("<{}@{}>", mail.id, from.email.domain())))
+        .from(from.clone())
+        .to(to)
+        .subject(header_text(&mail.subject))
+        .raw_header(automatic);
+
+    let (text, pdf) =
+        (SinglePart::plain(mail.text), ContentType::parse("application/pdf").expect("a valid media type"));
+    let attach = |parts: MultiPart, (name, bytes): (String, Vec<u8>)| {
+        let name = name.replace(|own: char| !own.is_alphanumeric() && !"-_.".contains(own), "-");
+        parts.singlepart(Attachment::new(name).body(bytes, pdf.clone()))
+    };
+    let message = match mail.attachments.is_empty() {
+        true => head.singlepart(text),
+        false => head.multipart(mail.attachments.into_iter().fold(MultiPart::mixed().singlepart(text), attach)),
+    };
+    message.map_err(|error| format!("the email cannot be built: {error}"))
+}
+
+/// Keeps text on one line. An invisible word joiner stops mail programs from decoding text such as `=?utf-8?q?x?=`.
+fn header_text(text: &str) -> String {
+    text.replace(char::is_control, " ").replace("=?", "=\u{2060}?")
+}
+
+/// The reason is stored, so the customer's address is taken out of it.
+fn error_of(error: &Error, address: &str) -> MailError {
+    let why = format!("{:.200}", error.to_string().replace(address, "ADDRESS").replace(char::is_control, " "));
+    match error.status().map(u16::from) {
+        Some(code) if SERVER_CODES.contains(&code) => MailError::Server(why),
+        Some(500..) => MailError::Permanent(why),
+        Some(_) => MailError::Temporary(why),
+        None if error.is_client() && !address.is_ascii() => MailError::Permanent(why),
+        None => MailError::Server(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_machine_gets_plain_text_unless_the_settings_allow_it() {
+        let read = |url, is_plaintext| {
+            server_in(url, is_plaintext)
+                .ok()
+                .map(|(_, port, tls)| (port, matches!(tls, Tls::None), matches!(tls, Tls::Wrapper(_))))
+        };
+        assert_eq!(read("smtp://mail.example", false), Some((587, false, false)));
+        assert_eq!(read("smtps://mail.example", true), Some((465, false, true)));
+        assert_eq!(read("smtp://mail.example:2525", true), Some((2525, true, false)));
+        assert_eq!(read("smtp://127.0.0.1", false), Some((25, true, false)));
+        for url in
+            ["mail.example:587", "smtp://me:secret@mail.example", "smtp://mail.example:70000", "https://mail.example"]
+        {
+            assert_eq!(read(url, false), None, "{url}");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! What the parts of one node share: its settings, its stores, its groups, and the way to other nodes.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock, Weak};
+
+use parking_lot::Mutex;
+use reckoner_raft::host::Host;
+use reckoner_raft::machine::Workers;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::task::Offload;
+use reckoner_sdk::trust::secret::Secret;
+use reckoner_shard::base::id::ShardId;
+use reckoner_shard::machine::plain_fold::PlainWriters;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::check_results::AllChecks;
+use super::cluster_time::ClusterTime;
+use super::rebuild_queue::RebuildQueue;
+use crate::base::admission::Admission;
+use crate::base::clock::Clock;
+use crate::base::config::{Config, Member};
+use crate::base::counts::Counts;
+use crate::base::disk::Disks;
+use crate::base::draws::Draws;
+use crate::base::fatal_error::FatalError;
+use crate::base::refused_records::RefusalHistory;
+use crate::base::workers::{EntryTurns, FoldTurns};
+use crate::outside::https::Outbound;
+use crate::outside::mail::smtp::Mailer;
+use crate::outside::provider::Provider;
+use crate::store::blobs::BlobStore;
+use crate::store::catalogues::Catalogues;
+use crate::store::probe::Probes;
+use crate::store::run_index::RunIndexes;
+use crate::store::write_behind::WriteBehind;
+use crate::tables::group::Meta;
+use crate::tables::waits::{Turns, Waits};
+
+/// One document of the largest size, and small ones beside it.
+pub const TEXT_ROOM_BYTES: usize = 6 << 20;
+
+/// What all parts of a node share, but its shards: a shard holds this, so this must hold no shard.
+pub struct Resources {
+    pub node: u64,
+    pub cluster: u128,
+    /// Shards at the cluster's founding.
+    pub shards_founded: u32,
+    /// The founding members.
+    pub members: Vec<Member>,
+    pub config: Config,
+    pub secret: Secret,
+    /// The address that others are told.
+    pub address: String,
+    pub host: Host,
+    pub meta: Meta,
+    /// The client library of this node: routes rows of simple callers, and holds the channels to other nodes.
+    pub client: Client,
+    pub admission: Admission,
+    /// The same for calls with rows, whose records then need room as packed ones: they must not wait for themselves.
+    pub admission_of_rows: Admission,
+    pub counts: Counts,
+    pub refusals: RefusalHistory,
+    /// Whether the stores answer.
+    pub stores: Arc<Probes>,
+    pub blobs: Arc<dyn BlobStore>,
+    pub bills: Arc<WriteBehind>,
+    pub run_indexes: RunIndexes,
+    pub catalogues: Arc<Catalogues>,
+    /// Whether there is room on the disks of this node and of others.
+    pub disks: Disks,
+    pub clock: Arc<dyn Clock>,
+    /// The clocks of other nodes.
+    pub cluster_time: ClusterTime,
+    pub workers: Arc<dyn Workers>,
+    /// Who may fold bills now.
+    pub fold_turns: FoldTurns,
+    /// Who may propose a long entry of a bill run now.
+    pub entry_turns: EntryTurns,
+    /// The prepared terms that no job uses at the moment. They live while any slot of the node waits for its bills.
+    pub plain_writers: Mutex<Weak<Mutex<Vec<PlainWriters>>>>,
+    /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
+    pub backfill_turns: Semaphore,
+    /// Bytes of written documents that calls may hold now, of [`TEXT_ROOM_BYTES`].
+    pub text_room: Semaphore,
+    /// Shards of which a bill was found damaged or missing since their last search began.
+    pub damaged_shards: watch::Sender<BTreeSet<ShardId>>,
+    /// The newest version of the shards' machine that this node supports.
+    pub machine: u32,
+    pub draws: Draws,
+    pub fatal_error: FatalError,
+    /// Tells this process from another one under the same identity.
+    pub run: u64,
+    /// What is known of whether replicas are equal.
+    pub checks: AllChecks,
+    /// Replicas whose state is wrong or lost.
+    pub rebuild_queue: RebuildQueue,
+    /// Price lists whose documents no node that answers has.
+    pub lost_documents: Mutex<Vec<String>>,
+    /// Why the bills on this node's disk cannot be read, if they cannot.
+    pub unreadable_bills: Mutex<Option<String>>,
+    /// Nodes whose program cannot read the format that this node writes, as of their last answer.
+    pub outdated_nodes: Mutex<BTreeSet<u64>>,
+    /// What the steps of jobs wait for.
+    pub waits: Waits,
+    /// Jobs that wait for their turn between slot moves.
+    pub turns: Turns,
+    /// Who charges cards, if anybody does.
+    pub provider: Option<Arc<dyn Provider>>,
+    /// Sends emails to customers, if the settings name an SMTP server.
+    pub mailer: Option<Mailer>,
+    /// The way to receivers of webhooks.
+    pub webhooks: Outbound,
+    /// Told when a payment or a webhook may be due at once.
+    pub books_wake: Arc<Notify>,
+    /// Only in the demo: a node of the same process, and whether it should run.
+    pub demo_node: OnceLock<(u64, watch::Sender<bool>)>,
+    /// Cancelled when the node begins to stop: no new usage is taken.
+    pub stopping: CancellationToken,
+}
+
+impl Resources {
+    /// The node's workers, for the client library.
+    pub fn offload(&self) -> Offload {
+        let workers = self.workers.clone();
+        Offload::to(move |job| workers.run(job))
+    }
+}

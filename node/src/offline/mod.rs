@@ -1,5 +1,0 @@
-//! Work on the data directory of a node that does not run.
-
-pub mod command;
-pub mod recover;
-pub mod restore;

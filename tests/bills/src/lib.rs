@@ -1,0 +1,4 @@
+//! Runs the state machine without a cluster, and reads the text tables of the worked bills.
+
+pub mod machine;
+pub mod table;

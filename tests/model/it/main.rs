@@ -1,0 +1,10 @@
+//! Compares the engine with the reference model and with its own exports, without a cluster.
+
+mod bursts;
+mod contract_years;
+mod folds;
+mod histories;
+mod papers;
+mod plain_writer;
+mod plan_years;
+mod reversals;

@@ -1,0 +1,18 @@
+//! The reference model, which is a second implementation of the billing rules, and the random documents and usage on
+//! which the engine is compared with it.
+
+pub mod balance_checks;
+pub mod billing_run;
+pub mod compare;
+pub mod customer;
+pub mod differential;
+pub mod draw;
+pub mod fold;
+pub mod journal;
+pub mod model;
+pub mod off_cycle_bills;
+pub mod year_checks;
+
+/// The reference model spends much of its time allocating.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

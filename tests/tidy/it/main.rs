@@ -1,0 +1,4 @@
+//! Checks the text of the sources and the manual. It compiles none of the product.
+
+mod docs;
+mod tidy;

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The first format.
 pub const FIRST: u32 = 1;
 
-/// The newest format that this program knows. Format 2 is encoded like format 1, but may hold state of machine version
-/// 2, which a program of format 1 cannot apply.
-pub const NEWEST: u32 = 2;
+/// The newest format that this program knows. Formats 2 and 3 are encoded like format 1. Each may hold state of the
+/// machine version with its number, which an older program cannot apply.
+pub const NEWEST: u32 = 3;
 
 /// A message that cannot be read: what was wrong with it.
 #[derive(Debug, Clone, thiserror::Error)]

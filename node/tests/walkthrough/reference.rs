@@ -113,6 +113,7 @@ fn every_setting_is_listed_with_its_default() {
 #[test]
 fn every_metric_is_listed() {
     // A healthy node does not show every metric, so the names come from the source.
-    let words = ["node/server/src/api/admin/metrics.rs", "node/server/src/base/counts.rs"].into_iter().flat_map(quoted_words);
+    let words =
+        ["node/server/src/api/admin/metrics.rs", "node/server/src/base/counts.rs"].into_iter().flat_map(quoted_words);
     check_listed("docs/operate/metrics.md", words.filter(|word| word.starts_with("reckoner_")));
 }

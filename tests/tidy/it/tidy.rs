@@ -314,7 +314,10 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
         let others = targets.filter(|file| *file != source.path).map(str::to_owned);
         imports.insert(source.path.clone(), others.collect());
     }
-    assert!(imports["node/server/src/replica/actor.rs"].contains("node/server/src/peers/contents.rs"), "imports are not read");
+    assert!(
+        imports["node/server/src/replica/actor.rs"].contains("node/server/src/peers/contents.rs"),
+        "imports are not read"
+    );
     imports
 }
 
@@ -381,7 +384,10 @@ fn threads_stay_where_they_are_owned() {
 #[test]
 fn one_place_asks_for_the_time() {
     let mut found = Vec::new();
-    for source in sources().iter().filter(|source| ["node/src", "node/server/src", "raft/src"].iter().any(|folder| source.under(folder))) {
+    for source in sources()
+        .iter()
+        .filter(|source| ["node/src", "node/server/src", "raft/src"].iter().any(|folder| source.under(folder)))
+    {
         if source.path == "node/server/src/base/clock.rs" {
             continue;
         }

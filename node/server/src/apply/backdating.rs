@@ -1,12 +1,13 @@
 //! Recognises a catalogue version that only adds prices. It may take effect in closed cycles, so a job does not compare
 //! it with newer versions or hold up closes for it. Each shard checks the same rule when it activates the version.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::pricing::catalogue::Catalogue;
 
-use super::upgrade::is_upgraded;
+use super::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::peers::blobs;
 use crate::routing::context::Context;
@@ -15,7 +16,7 @@ use crate::store::content::Hash;
 pub async fn is_allowed(context: &Arc<Context>, catalogue: &Catalogue) -> Result<bool, ApiError> {
     let Some(base) = version_at(context, catalogue, catalogue.effective.ordinal()).await? else { return Ok(false) };
     let Some(newest) = version_at(context, catalogue, u32::MAX).await? else { return Ok(false) };
-    Ok(catalogue.may_be_backdated(&base, &newest) && is_upgraded(context).await)
+    Ok(catalogue.may_be_backdated(&base, &newest) && cluster_supports(context, SECOND_MACHINE).await)
 }
 
 /// The registered version of the same catalogue that applies to a cycle.

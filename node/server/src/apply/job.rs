@@ -1,6 +1,7 @@
 //! An apply job before it runs: documents are read and checked, all of them and against each other, and only then do
 //! they become steps. What a step does is in [`super::step`].
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::backdating;
-use super::upgrade::is_upgraded;
+use super::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::peers::{blobs, calls};
@@ -246,7 +247,9 @@ async fn check_catalogue(
     {
         return Ok(Vec::new());
     }
-    if before.as_ref().is_some_and(|own| !own.changed_meters(&compiled).is_empty()) && !is_upgraded(context).await {
+    if before.as_ref().is_some_and(|own| !own.changed_meters(&compiled).is_empty())
+        && !cluster_supports(context, SECOND_MACHINE).await
+    {
         return Err(ApiError::unavailable(
             "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
              upgrade and try again",

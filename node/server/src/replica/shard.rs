@@ -1,5 +1,6 @@
 //! A shard on this node, through which the rest of it proposes and reads.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -13,7 +14,6 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
@@ -251,7 +251,7 @@ impl Shard {
 
         // A replica of the first release would halt at a command that it cannot decode.
         let is_newer = |command: &Command| matches!(command, Command::Books(own) if !own.is_of_first_machine());
-        if self.machine_version() == FIRST_MACHINE && commands.iter().any(is_newer) {
+        if self.machine_version() < SECOND_MACHINE && commands.iter().any(is_newer) {
             let reason = "this request needs every node to run this release; finish the upgrade first".to_owned();
             return Err(Error::Unavailable { reason });
         }

@@ -1,5 +1,6 @@
 //! The access service: tokens and the audit log. Nobody gives, sees or ends what may do more than he may himself.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::access::Access;
@@ -15,7 +16,7 @@ use reckoner_shard::base::time::{DAY, HOUR};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::gate::caller::{self, Caller};
@@ -188,7 +189,7 @@ impl Access for AccessService {
         let grant = grant.unwrap_or_default();
         grant::check(&grant).map_err(ApiError::invalid)?;
         // An older node would ignore the restriction.
-        if !grant.services.is_empty() && !is_upgraded(&self.0).await {
+        if !grant.services.is_empty() && !cluster_supports(&self.0, SECOND_MACHINE).await {
             let message =
                 "a token for specific services needs every node to run this release; finish the upgrade first";
             return Err(ApiError::unavailable(message).into());

@@ -1,6 +1,7 @@
 //! Customers that come as rows. There is no job: each row goes to the shard of its customer, which has the last word on
 //! it, and the same rows again change nothing.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use reckoner_shard::machine::enrolment::ENROLMENTS_MAX;
 use reckoner_shard::placement::slot_of;
 
 use super::import_terms::{Terms, TermsTable};
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::{ApiError, refusal_out};
 use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
@@ -135,7 +136,7 @@ fn has_profiles(rows: &[NewCustomer]) -> bool {
 
 /// A node of an older release would ignore profiles and search queries.
 pub async fn check_upgraded(context: &Context) -> Result<(), ApiError> {
-    if is_upgraded(context).await {
+    if cluster_supports(context, SECOND_MACHINE).await {
         return Ok(());
     }
     Err(ApiError::unavailable(

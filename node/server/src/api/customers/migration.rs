@@ -1,5 +1,6 @@
 //! The migration service, which loads the state of customers from elsewhere and describes the node.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::migration::Migration;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::config::Config;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
@@ -64,7 +65,7 @@ impl Migration for MigrationService {
 
 async fn take_over(context: &Arc<Context>, slot: Slot, request: Takeover) -> Result<LoadReply, ApiError> {
     // An older node could not decode the log entry.
-    if !is_upgraded(context).await {
+    if !cluster_supports(context, SECOND_MACHINE).await {
         return Err(ApiError::unavailable(
             "this request needs every node to run this release; finish the upgrade first",
         ));

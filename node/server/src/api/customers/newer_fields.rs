@@ -1,9 +1,10 @@
 //! Keeps documents with new fields out of a cluster that still has nodes of an older release. Those could not read
 //! them.
 
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 
 /// The fields that came with machine version 2: as canonical JSON has them, and as people know them.
 const FIELDS: &[(&str, &str)] = &[
@@ -36,7 +37,7 @@ const FIELDS: &[(&str, &str)] = &[
 pub async fn check(context: &Context, documents: &[&[u8]]) -> Result<(), ApiError> {
     let is_used = |json: &str| documents.iter().any(|own| str::from_utf8(own).is_ok_and(|own| own.contains(json)));
     let Some((_, field)) = FIELDS.iter().find(|(json, _)| is_used(json)) else { return Ok(()) };
-    if is_upgraded(context).await {
+    if cluster_supports(context, SECOND_MACHINE).await {
         return Ok(());
     }
     Err(ApiError::unavailable(format!(

@@ -1,6 +1,7 @@
 //! The offboarding service, which ends, deletes and erases customers. Each call applies one command and then does
 //! follow-up work that is safe to repeat, so repeating an interrupted call completes it.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,7 +12,6 @@ use reckoner_sdk::proto::{
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Done};
 use reckoner_shard::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
@@ -77,7 +77,7 @@ async fn execute(
     deadline: Instant,
 ) -> Result<Done, ApiError> {
     // An older node could not decode the log entry.
-    if close::read_upgraded(context, root, deadline).await?.view.machine == FIRST_MACHINE {
+    if close::read_upgraded(context, root, deadline).await?.view.machine < SECOND_MACHINE {
         return Err(ApiError::unavailable(
             "this request needs every node to run this release; finish the upgrade first",
         ));

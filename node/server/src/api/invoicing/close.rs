@@ -2,6 +2,7 @@
 //! The steps after the first are the cycle clock's; here they are only waited for, so repeating a call is
 //! harmless and goes on where the last one was.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,6 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::billing::cycle::{BillingRun, Late, Status};
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
 use reckoner_shard::billing::refund::{check_line, check_service};
@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{issued, numbers};
 use crate::api::wire;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
-use crate::drive::admin::versions;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
 use crate::routing::recall;
@@ -81,7 +81,7 @@ pub async fn refund(
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
     }
     if line.is_some() || service.is_some() {
-        if read.view.machine == FIRST_MACHINE {
+        if read.view.machine < SECOND_MACHINE {
             let detail =
                 "a credit note for one line or service needs every node to run this release; finish the upgrade first";
             return Err(ApiError::unavailable(detail));
@@ -111,7 +111,7 @@ pub(in crate::api) async fn read_upgraded(
     let slot = slot_of(root.as_str());
     let shard = shard_client::shard_of(context, slot)?;
     let mut read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
-    while read.view.machine < context.machine && Some(read.view.machine) < versions::supported_by_all(context).await {
+    while cluster_supports(context, read.view.machine + 1).await {
         if Instant::now() + UPGRADE_INTERVAL >= deadline {
             return Err(ApiError::unavailable("the shard is being upgraded, so nothing was issued; try again"));
         }

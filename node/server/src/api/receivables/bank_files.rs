@@ -1,6 +1,7 @@
 //! SEPA files. A file's name is recorded first, then its payments are marked with it, and only then is it written from
 //! them. So no payment is in two files, and whoever has lost the answer asks again and gets the same bytes.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::bank::pain::{self, BankOrder, Creditor, FileKind, MandateAmendment};
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -154,8 +155,13 @@ async fn register(
 
     let creditor = Some([creditor.name, creditor.iban, creditor.bic, creditor.id]);
     let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));
-    let row =
-        BankFileRow { is_paybacks, made_at, creditor, is_complete: false, has_amendments: is_upgraded(context).await };
+    let row = BankFileRow {
+        is_paybacks,
+        made_at,
+        creditor,
+        is_complete: false,
+        has_amendments: cluster_supports(context, SECOND_MACHINE).await,
+    };
     change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
     let row = context.meta.state().commerce().files.get(&request.name).cloned();
     row.ok_or_else(|| ApiError::unavailable("the record of this SEPA file has not reached this node yet; try again"))

@@ -1,6 +1,7 @@
 //! Books the transfers of one payer together. Each change unpacks the payer's whole ledger, so one change for each
 //! transfer would make an import quadratic.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::books::action::{BankTransfer, PayerAction, SlotAction};
 use reckoner_shard::machine::command::Done;
 
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
@@ -29,7 +30,7 @@ pub async fn change_all(
         batches.resize_with(batches.len().max(batch + 1), Vec::new);
         batches[batch].push(at);
     }
-    if batches.len() == changes.len() || !is_upgraded(context).await {
+    if batches.len() == changes.len() || !cluster_supports(context, SECOND_MACHINE).await {
         return books::change_all(context, changes).await;
     }
 

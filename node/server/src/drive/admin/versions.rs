@@ -6,11 +6,10 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::command::Command;
 use tokio::time::Instant;
 
-use crate::peers::calls;
+use crate::apply::upgrade::cluster_supports;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
@@ -37,20 +36,17 @@ impl Versions {
             }
             is_time
         };
-        if !is_time {
+        let mut version = now;
+        while is_time && cluster_supports(context, version + 1).await {
+            version += 1;
+        }
+        if version == now {
             return None;
         }
-        let version = supported_by_all(context).await.filter(|version| *version > now)?;
         tracing::info!(
             shard = %shard.id(), version,
             "every node supports this state machine version; upgrading the shard"
         );
         Some(Command::UpgradeStateMachine { version })
     }
-}
-
-/// The newest machine version that every node supports; `None` while one does not answer, as it may be older.
-pub async fn supported_by_all(context: &Context) -> Option<u32> {
-    let others = calls::greet_others(context).await?;
-    others.iter().map(|reply| reply.machine.max(FIRST_MACHINE)).chain([context.machine]).min()
 }

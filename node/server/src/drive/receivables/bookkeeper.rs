@@ -2,6 +2,7 @@
 //! and starts a task for it, so a slow provider or receiver holds up neither a shard nor anything else here. It keeps
 //! nothing that the next leader would miss.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,6 @@ use reckoner_sdk::task;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{MINUTE, Timestamp};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::books::mail::MAIL_LANE;
@@ -31,7 +31,7 @@ use super::seller_totals;
 use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks;
 use super::webhooks::FailureStreak;
-use crate::apply::upgrade::is_upgraded;
+use crate::apply::upgrade::cluster_supports;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::replica::payment_recall;
 use crate::replica::shard::Shard;
@@ -195,7 +195,7 @@ impl ShardWork {
         // A few calls that hang keep no other payment waiting.
         self.errands.retain(|(job, _)| !job.is_idle());
         let running: BTreeSet<PaymentId> = self.errands.iter().flat_map(|(_, open)| open.lock().clone()).collect();
-        let is_upgraded = shard.machine_version() > FIRST_MACHINE;
+        let is_upgraded = shard.machine_version() >= SECOND_MACHINE;
         let has_provider = context.provider.as_ref().is_some_and(|own| is_upgraded || !own.has_own_ids());
         let may_pay = has_provider && !is_held && running.len() < errands::CALLS_MAX;
 
@@ -301,7 +301,7 @@ impl ShardWork {
 }
 
 async fn start_mail(context: Arc<Context>, since: Timestamp) -> Result<bool, String> {
-    if !is_upgraded(&context).await {
+    if !cluster_supports(&context, SECOND_MACHINE).await {
         return Err("email needs every node to run this release".to_owned());
     }
     provider_book::change_tables(&context, &CommerceChange::StartMail(since)).await.map_err(|error| error.words().1)

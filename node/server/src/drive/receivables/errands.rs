@@ -2,6 +2,7 @@
 //! other payment without an answer is voided at the provider, which either tells what became of it or makes sure that
 //! nothing ever will. So none happens twice and none is forgotten, whoever dies in between.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,6 @@ use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::time::{SECOND, Timestamp};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::PaymentId;
@@ -158,7 +158,7 @@ impl ProviderCalls {
             );
             Notice::of(NoticeKind::Silent)
         });
-        if notice.outcome == NoticeKind::Refused(RefusalClass::Minimum) && self.shard.machine_version() == FIRST_MACHINE
+        if notice.outcome == NoticeKind::Refused(RefusalClass::Minimum) && self.shard.machine_version() < SECOND_MACHINE
         {
             notice.outcome = NoticeKind::Refused(RefusalClass::Soft);
         }

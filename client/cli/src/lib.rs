@@ -62,6 +62,7 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
+use futures::future::BoxFuture;
 use output::{Form, Out};
 
 use reckoner_files::db8d293;
@@ -291,6 +292,16 @@ pub fn parse_from<C: Parser, T: Into<std::ffi::OsString> + Clone>(
 
 /// Runs a verb; failures are told on stderr.
 pub async fn run(command: Command, globals: &Globals) -> Exit {
+    boxed(command, globals).await
+}
+
+/// The body of an async function is compiled in each crate that polls it. A box keeps all commands in this crate.
+#[inline(never)]
+fn boxed(command: Command, globals: &Globals) -> BoxFuture<'_, Exit> {
+    Box::pin(dispatch(command, globals))
+}
+
+async fn dispatch(command: Command, globals: &Globals) -> Exit {
     let out = Out::new(globals.output);
     let is_status = matches!(command, Command::Cluster(cluster::ClusterCommand::Status { .. }));
     let result = match command {

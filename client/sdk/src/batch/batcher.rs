@@ -2,10 +2,10 @@
 //! gathered is `gather`'s matter, what happens to a dispatched body `driver`'s.
 //!
 //! ```no_run
-//! # async fn example(client: reckoner_client::client::Client) -> Result<(), reckoner_client::error::Error> {
-//! use reckoner_client::batch::batcher::Batcher;
-//! use reckoner_client::batch::gather::BatchSettings;
-//! use reckoner_client::batch::records::AnsweredRecords;
+//! # async fn example(client: reckoner_sdk::client::Client) -> Result<(), reckoner_sdk::error::Error> {
+//! use reckoner_sdk::batch::batcher::Batcher;
+//! use reckoner_sdk::batch::gather::BatchSettings;
+//! use reckoner_sdk::batch::records::AnsweredRecords;
 //! use reckoner_shard::base::{id::{AccountId, ProducerId}, time::Timestamp};
 //! use reckoner_shard::usage::series::SeriesKey;
 //!

@@ -1,0 +1,80 @@
+"""Builds examples/rust-producer outside the workspace, checks its dependencies, and sends usage with it.
+
+python3 tests/compatibility/sdk_example.py --binary target/debug/reckoner
+"""
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from harness import ROOT, Failure, Installation
+
+EXAMPLE = ROOT / "examples/rust-producer"
+TARGET = ROOT / "target/example"
+
+OUR_PACKAGES = {"reckoner-proto", "reckoner-sdk", "reckoner-shard"}
+
+# Packages for PDF, fonts, Excel, Parquet and terminals.
+UNWANTED = re.compile(
+    r"pdf|font|ttf|svg|rustybuzz|subsetter|calamine|xlsx|^zip$|parquet|arrow"
+    r"|clap|anst(yle|ream)|term|^console$|indicatif|comfy"
+)
+
+
+def cargo(*arguments: str) -> str:
+    # The workspace's compiler wrapper and flags must not help: users have neither.
+    environment = {name: value for name, value in os.environ.items() if name != "RUSTC_WORKSPACE_WRAPPER"}
+    environment |= {"CARGO_TARGET_DIR": str(TARGET), "CARGO_PROFILE_DEV_DEBUG": "false", "RUSTFLAGS": ""}
+    command = ["cargo", *arguments]
+    return subprocess.run(command, cwd=EXAMPLE, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def check_packages() -> None:
+    tree = cargo("tree", "--prefix=none", "--edges=normal,build")
+    packages = {line.split()[0] for line in tree.splitlines()} - {EXAMPLE.name}
+    ours = {name for name in packages if name.startswith("reckoner-")}
+    unwanted = sorted(ours - OUR_PACKAGES | set(filter(UNWANTED.search, packages)))
+    if unwanted or ours != OUR_PACKAGES:
+        raise Failure(f"reckoner-sdk pulls in {unwanted}; move the code that needs them to another crate")
+    print(f"the example compiles {len(packages)} packages")
+
+
+def check_usage(binary: Path) -> None:
+    with tempfile.TemporaryDirectory() as folder, Installation(binary, Path(folder)) as reckoner:
+        reckoner.set_clock("2026-09-20T12:00:00")
+        reckoner.serve("data")
+        reckoner.run(f"apply -f {ROOT / 'examples/quickstart'}")
+        token = reckoner.json("token create gateway --role producer")["text"]
+        environment = reckoner.environment | {"RECKONER_TOKEN": token}
+        for expected in ["3 accepted, 0 duplicate, 0 rejected", "0 accepted, 3 duplicate, 0 rejected"]:
+            printed = subprocess.check_output([TARGET / "debug" / EXAMPLE.name], env=environment, text=True, timeout=120)
+            if printed.strip() != expected:
+                raise Failure(f"the example printed {printed!r} instead of {expected!r}")
+
+        # 1,200 + 800 + 500 requests.
+        counters = reckoner.json("usage get --customer acme --cycle 2026-09")["counters"]
+        if [counter["quantity"] for counter in counters] != ["2500"]:
+            raise Failure(f"the node counted {counters}")
+    print("the example's usage was counted once")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--binary", type=Path, required=True, help="the binary built from this checkout")
+    binary = parser.parse_args().binary
+
+    # The workspace's versions make the build repeatable.
+    shutil.copyfile(ROOT / "Cargo.lock", EXAMPLE / "Cargo.lock")
+    check_packages()
+    cargo("build", "--quiet")
+    cargo("clippy", "--quiet", "--", "-D", "warnings")
+    cargo("fmt", "--check")
+    check_usage(binary)
+
+
+if __name__ == "__main__":
+    main()

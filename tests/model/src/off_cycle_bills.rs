@@ -73,7 +73,7 @@ impl DifferentialTest {
         if cause == Cause::Purchases {
             // What it comes to is the fold's matter; all bills of the cycle come to one, whatever was bought before.
             let grows = now.iter().all(|(payer, now)| now.0 >= before.get(payer).unwrap_or(&nothing).0);
-            assert!(grows, "a purchase takes nothing back: {before:?} {now:?}");
+            assert!(grows, "assertion failed: a purchase takes nothing back: {before:?} {now:?}");
             self.meet(if now == before { "nothing bought" } else { "bought" });
             return;
         }
@@ -96,7 +96,7 @@ impl DifferentialTest {
         let (billed, name) = (self.billed(root, cycle), cycle_name(cycle));
         let issued = self.issued.get(&(root.to_owned(), cycle)).map_or(&[][..], Vec::as_slice);
         if let Some(why) = ComparedBills::of_cycle(issued).difference(&ComparedBills::of_model(expected).charges()) {
-            panic!("all bills of {root} for {name}: {why}");
+            panic!("assertion failed: all bills of {root} for {name}: {why}");
         }
         assert_eq!(payables(billed), payables(expected.payers.clone()), "all bills of {root} for {name}");
     }

@@ -57,7 +57,8 @@ impl DifferentialTest {
                 };
                 assert!(
                     (billed.amount - due).abs() <= steps,
-                    "the bills of {root}'s year from {} come to {} for {} units of price {} of {payer:?}, at once it is {}",
+                    "assertion failed: the bills of {root}'s year from {} come to {} for {} units of price {} \
+                     of {payer:?}, at once it is {}",
                     cycle_name(begins),
                     Money(billed.amount),
                     Quantity(billed.units),

@@ -197,7 +197,8 @@ impl TestShard {
     }
 
     pub fn ok(&mut self, command: Command) -> Done {
-        self.command(command.clone()).unwrap_or_else(|reason| panic!("{command:?} is refused {reason:?}"))
+        self.command(command.clone())
+            .unwrap_or_else(|reason| panic!("assertion failed: {command:?} is refused {reason:?}"))
     }
 
     /// A page of history or an archive that the machine has made.

@@ -50,7 +50,8 @@ def collect(source: Path, binary: Path, rustdoc: Path | None) -> set[str]:
             facts |= set(schema_facts(f"document {kind}", schema, schema, is_input=True))
         facts |= set(outputs(installation))
     facts |= {*openapi(source), *protos(source), *python_package(source), *metrics(source)}
-    return facts | set(rust_api.facts(rustdoc or rust_api.build(source)))
+    api = rust_api.Api(rustdoc or rust_api.build(source), rust_api.libraries(source))
+    return facts | set(rust_api.facts(api))
 
 
 def breaks(released: set[str], current: set[str]) -> list[str]:
@@ -60,8 +61,8 @@ def breaks(released: set[str], current: set[str]) -> list[str]:
 
 
 def declared_aliases(source: Path) -> set[str]:
-    """Hidden aliases of commands. Help does not show them, so each is tried under every command that has subcommands."""
-    text = "".join(path.read_text() for path in (source / "client/src/cli").rglob("*.rs"))
+    """Hidden aliases of commands. Help omits them, so each is tried under every command that has subcommands."""
+    text = "".join(path.read_text() for path in source.glob("client/**/cli/**/*.rs"))
     return {name for names in re.findall(r"\balias(?:es)? = (.*)\)", text) for name in re.findall(r'"(.+?)"', names)}
 
 

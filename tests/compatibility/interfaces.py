@@ -4,7 +4,8 @@
 
 An interface is a set of facts, one a line, such as `command bills show` or `proto Bill.number = 1: string`. A fact of
 a release that is missing now fails the check. New facts pass, except a new requirement (`OWNER requires NAME`) on
-something that the release already had. Needs `pip install grpcio-tools urllib3`.
+something that the release already had, and a new member of a closed Rust type (see `closed_types.py`).
+Needs `pip install grpcio-tools urllib3`.
 """
 
 import argparse
@@ -21,6 +22,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import closed_types
 import rust_api
 import scenario
 from harness import RELEASES, ROOT, Installation
@@ -28,17 +30,16 @@ from harness import RELEASES, ROOT, Installation
 FILE_NAME = "interfaces.txt.xz"
 REQUIRES = " requires "
 
-# Parts of a release's own description that never matched its behaviour, by the beginning of their facts.
-MISDESCRIBED = {
-    # Its OpenAPI file gives the schema of the event feed for these bodies. The node has always required CloudEvents.
+# Facts of a release that the check skips, by their beginning.
+EXEMPT = {
     "905223a6": (
+        # Its OpenAPI file gives the event feed's schema for these bodies. The node has always required CloudEvents.
         "http POST /v1/events body application/cloudevents+json ",
         "http POST /v1/events body application/cloudevents-batch+json ",
+        # This internal type gained a field on the heap in 0.2.0.
+        "rust reckoner_shard::machine::command::PlainBill implements Copy",
     ),
 }
-
-# Types that the client does not use may gain fields. These have gained one on the heap, so they are no longer `Copy`.
-LOST_WITH_NEW_FIELDS = {"rust reckoner_shard::machine::command::PlainBill implements Copy"}
 
 
 def collect(source: Path, binary: Path, rustdoc: Path | None) -> set[str]:
@@ -51,13 +52,14 @@ def collect(source: Path, binary: Path, rustdoc: Path | None) -> set[str]:
         facts |= set(outputs(installation))
     facts |= {*openapi(source), *protos(source), *python_package(source), *metrics(source)}
     api = rust_api.Api(rustdoc or rust_api.build(source), rust_api.libraries(source))
-    return facts | set(rust_api.facts(api))
+    return facts | {*rust_api.facts(api), *closed_types.facts(api)}
 
 
 def breaks(released: set[str], current: set[str]) -> list[str]:
-    removed = [f"removed or changed: {fact}" for fact in released - current if REQUIRES not in fact]
+    missing = (fact for fact in released - current if REQUIRES not in fact and closed_types.CLOSED not in fact)
+    removed = [f"removed or changed: {fact}" for fact in missing]
     added = [fact for fact in current - released if REQUIRES in fact and fact.split(REQUIRES)[0] in released]
-    return sorted(removed + [f"newly required: {fact}" for fact in added])
+    return sorted(removed + [f"newly required: {fact}" for fact in added] + [*closed_types.breaks(released, current)])
 
 
 def declared_aliases(source: Path) -> set[str]:
@@ -261,8 +263,8 @@ def main() -> int:
     recorded = sorted(RELEASES.glob(f"*/{FILE_NAME}"))
     for path in recorded:
         released = set(lzma.decompress(path.read_bytes()).decode().splitlines())
-        released = {fact for fact in released if not fact.startswith(MISDESCRIBED.get(path.parent.name, ()))}
-        found = breaks(released - LOST_WITH_NEW_FIELDS, current)
+        released = {fact for fact in released if not fact.startswith(EXEMPT.get(path.parent.name, ()))}
+        found = breaks(released, current)
         print(f"release {path.parent.name}: {len(released)} facts, {len(found)} broken", *found[:200], sep="\n  ")
         failed |= bool(found)
     return int(failed or not recorded)

@@ -14,10 +14,13 @@ use crate::network_namespaces;
 use crate::processes;
 use crate::soak::{self, SoakResult};
 use crate::soak_log::{self, Row};
+use crate::soak_properties;
 
 /// A part of a soak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
+    /// The property tests of the workspace, with fresh seeds. They need cargo, and do not count towards --minutes.
+    Properties,
     /// Faults put in on purpose, each until it is found.
     InjectedBugs,
     /// A node ended at every call to its disks, one run each.
@@ -32,6 +35,9 @@ pub struct Soak {
     /// Seeds of each layer; 100 unless --minutes is given.
     #[arg(long)]
     seeds: Option<u64>,
+    /// Seeds for the property tests.
+    #[arg(long, default_value_t = 5)]
+    property_seeds: u64,
     /// Until so many minutes are over.
     #[arg(long)]
     minutes: Option<u64>,
@@ -48,7 +54,7 @@ pub struct Soak {
     #[arg(long)]
     seconds: Option<u64>,
     /// Which parts.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::InjectedBugs, Part::CrashPoints, Part::Seeds])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Properties, Part::InjectedBugs, Part::CrashPoints, Part::Seeds])]
     parts: Vec<Part>,
     /// Write a row to this file; tests/SOAK.md when it has no name.
     #[arg(long, num_args = 0..=1)]
@@ -84,6 +90,11 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
     }
     if soak.processes {
         return processes(program, soak, &root, &file);
+    }
+
+    let properties_hold = !soak.parts.contains(&Part::Properties) || properties(soak, &root, &file)?;
+    if soak.parts == [Part::Properties] {
+        return Ok(properties_hold);
     }
 
     let begin = Instant::now();
@@ -144,7 +155,21 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         let row = Row { crash_points: points, bug, ..Row::now(&root, "simulation", &soaked)? };
         soak_log::append(&file, &row)?;
     }
-    Ok(soaked.failures.is_empty() && bug.0 == bug.1)
+    Ok(properties_hold && soaked.failures.is_empty() && bug.0 == bug.1)
+}
+
+/// Runs the property tests, and returns whether all of them passed.
+fn properties(soak: &Soak, root: &Path, file: &Path) -> anyhow::Result<bool> {
+    let from = soak.from.unwrap_or_else(|| u64::from(rand::random::<u32>()));
+    let soaked = soak_properties::run(root, from..from.saturating_add(soak.property_seeds))?;
+    for (_, report) in &soaked.failures {
+        println!("{report}");
+    }
+    println!("property tests from seed {from}: {} seeds, {} failed", soaked.seeds, soaked.failures.len());
+    if soak.log.is_some() {
+        soak_log::append(file, &Row::now(root, "properties", &soaked)?)?;
+    }
+    Ok(soaked.failures.is_empty())
 }
 
 /// Real processes, in namespaces where that is permitted.

@@ -32,7 +32,7 @@ pub struct Row {
     pub commit: String,
     /// Hash of what clients and nodes are made of, `-dirty` where one of them was.
     pub trees: String,
-    /// Simulation or processes.
+    /// Simulation, processes or properties.
     pub what: String,
     /// Real time.
     pub minutes: f64,
@@ -139,7 +139,7 @@ pub fn file() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("SOAK.md")
 }
 
-fn output(folder: &Path, program: &str, arguments: &[&str]) -> io::Result<String> {
+pub(crate) fn output(folder: &Path, program: &str, arguments: &[&str]) -> io::Result<String> {
     let output = Command::new(program).args(arguments).current_dir(folder).output()?;
     if !output.status.success() {
         let words = String::from_utf8_lossy(&output.stderr).trim().to_owned();

@@ -9,6 +9,8 @@ mod kafka;
 #[cfg(feature = "kafka")]
 #[path = "binary/kafka_harness.rs"]
 mod kafka_harness;
+#[path = "../../tests/support/skip.rs"]
+mod skip;
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -208,7 +210,7 @@ impl SmallDisk {
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
-        println!("skipped, since no small file system can be mounted here: {why}");
+        skip::missing_tool(&format!("a tmpfs cannot be mounted: {why}"));
         None
     }
 

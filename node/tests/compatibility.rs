@@ -1,15 +1,10 @@
 //! Runs the tests of `tests/compatibility` against this build: data and programs of the releases, and deployment.
 
-use std::process::Command;
+#[path = "python/unittest.rs"]
+mod unittest;
 
 fn run(module: &str) {
-    let output = Command::new("python3")
-        .args(["-B", "-m", "unittest", module])
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compatibility"))
-        .env("RECKONER_BINARY", env!("CARGO_BIN_EXE_reckoner"))
-        .output()
-        .expect("these tests need python3, version 3.11 or later");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    unittest::run("compatibility", module);
 }
 
 #[test]

@@ -103,14 +103,17 @@ class Market(Shop):
         self.run(f"cycles close --customer {seller} --cycle 2026-09")
         self.run(f"bills issue --customer {seller} --cycle 2026-10")
 
-    def check_journal(self) -> None:
-        if shutil.which("hledger"):
-            journal = self.run("journal export --from 2026-01-01 --until 2100-01-01 --as hledger")
-            subprocess.run(["hledger", "check", "-f", self.write("books.journal", journal)], check=True)
-
 
 class MarketTest(unittest.TestCase):
     def setUp(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.shop = Market(Path(os.environ["RECKONER_BINARY"]), folder)
         self.enterContext(self.shop)
+
+    def check_journal(self) -> None:
+        """Runs as a subtest, so that the rest of the test still runs without hledger."""
+        with self.subTest("hledger"):
+            if not shutil.which("hledger"):
+                self.skipTest("hledger is not installed")
+            journal = self.shop.run("journal export --from 2026-01-01 --until 2100-01-01 --as hledger")
+            subprocess.run(["hledger", "check", "-f", self.shop.write("books.journal", journal)], check=True)

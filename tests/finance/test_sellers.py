@@ -99,7 +99,7 @@ class SalesTest(MarketTest):
         self.assertEqual((shop.balance("dbco"), shop.balance("acme"), self.payouts("third")), (0, 0, []))
         income = {name: total for name, total in shop.accounts().items() if name.startswith(("Income", LIABILITY))}
         self.assertEqual(income, {"Income:Sales:Api": -500, "Income:Sales:Marketplace": -180})
-        shop.check_journal()
+        self.check_journal()
         for customer, cycle in [("acme", "2026-09"), ("dbco", "2026-11")]:
             shop.run(f"bills export --customer {customer} --cycle {cycle} --out {customer}.json")
             shop.run(f"bills verify {customer}.json")
@@ -189,7 +189,7 @@ class SalesTest(MarketTest):
         self.shop.await_proceeds("900")
         self.shop.pay_early()
         self.assertNotIn(LIABILITY, self.shop.accounts())
-        self.shop.check_journal()
+        self.check_journal()
 
     def test_usage_without_an_agreement_is_reported_and_can_be_billed_later(self):
         shop = self.shop
@@ -334,7 +334,7 @@ class CreditsTest(MarketTest):
         accounts = shop.accounts()
         income = sum(total for name, total in accounts.items() if name.startswith("Income"))
         self.assertEqual((accounts[LIABILITY], income), (-2100, -100))
-        shop.check_journal()
+        self.check_journal()
 
     def test_a_seller_that_has_ended_is_still_paid(self):
         shop = self.shop

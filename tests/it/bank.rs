@@ -4,6 +4,7 @@ use futures::future::try_join_all;
 use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
 use reckoner_node::bank::pain;
 use reckoner_tests::shop::{Shop, eventually};
+use reckoner_tests::skip::missing_tool;
 use serde_json::json;
 
 /// A statement from a balance, with entries of a reference, a signed amount and details. It is off by some cents.
@@ -150,7 +151,7 @@ async fn check_journal(mut shop: Shop) -> anyhow::Result<()> {
 fn check_by(command: &[&str]) {
     match std::process::Command::new(command[0]).args(&command[1..]).output() {
         Ok(checked) => assert!(checked.status.success(), "{checked:?}"),
-        Err(_) => eprintln!("{} is not installed, and has read nothing", command[0]),
+        Err(error) => missing_tool(&format!("{} cannot be started: {error}", command[0])),
     }
 }
 
@@ -159,7 +160,7 @@ fn check_schema(shop: &Shop, xml: &str, schema: &str) -> anyhow::Result<()> {
     let find = "import sepaxml; print(sepaxml.__path__[0], end='')";
     let package = std::process::Command::new("python3").args(["-c", find]).output()?.stdout;
     if package.is_empty() {
-        eprintln!("sepaxml is not installed, and {schema} is not checked");
+        missing_tool(&format!("sepaxml is not installed, so the {schema} schema is not checked"));
         return Ok(());
     }
     let schema = format!("{}/schemas/{schema}.xsd", String::from_utf8(package)?);

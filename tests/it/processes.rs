@@ -14,5 +14,9 @@ fn three_processes_keep_their_promises_under_faults() {
     let output = Command::new(program).args(arguments).output().expect("the harness starts");
     let words = String::from_utf8_lossy(&output.stdout);
     println!("{words}");
-    assert!(output.status.success(), "{words}{}", String::from_utf8_lossy(&output.stderr));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{words}{errors}");
+    for (_, why) in errors.lines().filter_map(|line| line.strip_prefix("SKIPPED ")?.split_once(": ")) {
+        reckoner_tests::skip::missing_tool(why);
+    }
 }

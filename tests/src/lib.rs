@@ -31,6 +31,8 @@ pub mod row_caller;
 pub mod serve;
 pub mod shop;
 pub mod simulation;
+#[path = "../support/skip.rs"]
+pub mod skip;
 pub mod snapshot_mutations;
 pub mod soak;
 pub mod soak_command;

@@ -46,7 +46,7 @@ pub fn enter() -> Option<io::Result<std::process::ExitStatus>> {
     let spaces = ["--net", "--mount", "--propagation", "private"];
     let permitted = Command::new("unshare").args(spaces).arg("ip").arg("link").output();
     if !permitted.is_ok_and(|output| output.status.success()) {
-        println!("no namespaces are permitted here: links are not cut and no disk is filled");
+        crate::skip::missing_tool("namespaces cannot be created, so network faults and full disks are not tested");
         return None;
     }
     let program = match std::env::current_exe() {

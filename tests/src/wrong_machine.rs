@@ -28,7 +28,7 @@ impl WrongMachine {
     pub fn make(folder: &Path, count: usize) -> anyhow::Result<Option<Vec<WrongMachine>>> {
         let probe = Command::new("cc").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !probe.is_ok_and(|status| status.success()) {
-            println!("no C compiler is here: no clock goes wrong and no flush is refused");
+            crate::skip::missing_tool("cc is not installed, so wrong clocks and failed flushes are not tested");
             return Ok(None);
         }
         let (source, library) = (folder.join("wrong_machine.c"), folder.join("wrong_machine.so"));

@@ -5,11 +5,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { after, before, test } from "node:test";
 import { picture } from "./pictures.mjs";
-import { BROWSER, installed, launch, monthsAgo, newPage, openTown, skip, violations } from "./town.mjs";
+import { BROWSER, installed, launch, missingTool, monthsAgo, newPage, openTown, skip, violations } from "./town.mjs";
 
 const [cycle, folder] = [monthsAgo(2), mkdtempSync(`${tmpdir()}/papers-`)];
 const run = (program, ...words) => execFileSync(program, words, { encoding: "utf8", stdio: "pipe" });
-const lacks = (program) => !installed(program) && `there is no ${program} on the path`;
+const lacks = (program) => !installed(program) && missingTool(`there is no ${program} on the path`);
 const manifest = (out) => JSON.parse(readFileSync(`${out}/manifest.json`, "utf8"));
 
 let town,

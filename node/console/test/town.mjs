@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { basename, delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
 const BINARY = process.env.RECKONER_BINARY ?? "../../target/debug/reckoner";
@@ -16,8 +16,15 @@ const WCAG = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-prac
 export const installed = (...names) =>
   names.flatMap((name) => process.env.PATH.split(delimiter).map((folder) => join(folder, name))).find(existsSync);
 
+/** Reports a missing tool, and returns the reason for a test's `skip` option. Throws if tools are required. */
+export function missingTool(why) {
+  if (process.env.RECKONER_REQUIRE_TOOLS !== undefined) throw new Error(`RECKONER_REQUIRE_TOOLS is set, but ${why}`);
+  console.error(`SKIPPED ${basename(process.argv[1])}: ${why}`);
+  return why;
+}
+
 export const BROWSER = process.env.RECKONER_BROWSER ?? installed("chromium", "chromium-browser", "google-chrome");
-export const skip = !BROWSER && "there is no Chromium on the path, nor in RECKONER_BROWSER";
+export const skip = !BROWSER && missingTool("there is no Chromium on the path, nor in RECKONER_BROWSER");
 
 /** `2026-11` for one month ago. */
 export function monthsAgo(months) {

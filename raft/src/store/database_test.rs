@@ -1,5 +1,8 @@
 //! A database on a disk that is really full: a file system of a few megabytes in memory, where one may be mounted.
 
+#[path = "../../../tests/support/skip.rs"]
+mod skip;
+
 use std::io;
 use std::path::Path;
 use std::process::Command;
@@ -25,7 +28,7 @@ impl SmallDisk {
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
-        println!("skipped, since no small file system can be mounted here: {why}");
+        skip::missing_tool(&format!("a tmpfs cannot be mounted: {why}"));
         None
     }
 

@@ -9,6 +9,7 @@ use reckoner_client::invoice::fetch::InvoiceReader;
 use reckoner_client::invoice::print::{Format, print};
 use reckoner_client::task::Offload;
 use reckoner_tests::shop::Shop;
+use reckoner_tests::skip::missing_tool;
 use serde_json::{Value, json};
 
 pub const CATALOGUE: &str = include_str!("catalogue.yaml");
@@ -142,7 +143,7 @@ fn official_check(folder: &Path) -> anyhow::Result<Option<Value>> {
     let output = Command::new("python3").arg(script).arg(folder).output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
     if ["lxml", "facturx", "saxonche"].iter().any(|name| errors.contains(&format!("No module named '{name}'"))) {
-        eprintln!("factur-x or saxonche is not installed, so the e-invoices are not checked");
+        missing_tool("factur-x or saxonche is not installed, so the rules and amounts of e-invoices are not checked");
         return Ok(None);
     }
     anyhow::ensure!(output.status.success(), "{errors}");

@@ -7,6 +7,7 @@ use reckoner_client::invoice::print::{Format, print};
 use reckoner_client::task::Offload;
 use reckoner_shard::base::money::Money;
 use reckoner_tests::shop::Shop;
+use reckoner_tests::skip::missing_tool;
 use serde_json::json;
 
 use super::e_invoices::{CATALOGUE, VAT, customer};
@@ -34,7 +35,7 @@ async fn the_printed_lines_of_all_pages_add_up() -> anyhow::Result<()> {
 
     std::fs::write(&path, pdf.bytes)?;
     let Ok(output) = Command::new("pdftotext").arg("-layout").arg(&path).arg("-").output() else {
-        eprintln!("pdftotext is not installed, so the pages are not checked");
+        missing_tool("pdftotext is not installed, so the pages are not checked");
         return Ok(());
     };
     let text = String::from_utf8(output.stdout)?;

@@ -22,6 +22,8 @@ pub mod network_namespaces;
 pub mod oracle;
 pub mod outside_caller;
 pub mod processes;
+#[path = "../support/processor_time.rs"]
+pub mod processor_time;
 pub mod producers;
 pub mod push;
 pub mod replicas;

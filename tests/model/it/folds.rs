@@ -16,7 +16,7 @@ const FOLDS: u64 = 6_000;
 const GROWN_CASES: u64 = 24;
 const GROWN_COUNTERS: usize = 25_000;
 
-/// The longest that one of them may take: most take some 50 ms, one that grows with the square a minute.
+/// The most processor time for one of them. Most take about 50 ms, and a quadratic fold takes a minute.
 const GROWN_MAX: Duration = Duration::from_secs(4);
 
 /// What the bills of one run must come across; what none meets, none tests.

@@ -12,6 +12,7 @@ use crate::base::work::{APPLY_STEPS_MAX, CHECK_STEPS_MAX, Work};
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::machine::state::CONTRACT_BYTES_MAX;
+use crate::machine::tests::processor_time::processor_time;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::CatalogueDocument;
 
@@ -41,14 +42,6 @@ fn measured<T>(name: &str, max: u64, check: impl FnOnce(&Work) -> Result<T, Vec<
         Err(problems) => (None, problems),
     };
     (compiled, done, problems.iter().map(|problem| format!("{problem}\n")).collect())
-}
-
-/// Of this thread: the clock on the wall says little beside other load. Where the system does not tell, the steps alone
-/// count.
-fn processor_time() -> Duration {
-    let stat = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
-    let nanoseconds = stat.and_then(|stat| stat.split(' ').next()?.parse().ok());
-    nanoseconds.map_or(Duration::ZERO, Duration::from_nanos)
 }
 
 fn list(count: usize, one: impl Fn(usize) -> Value) -> Value {

@@ -6,15 +6,13 @@
 //! `RECKONER_EXTREMES=1000 cargo test -p reckoner-shard --lib extremes` runs so many seeds, `RECKONER_EXTREMES=17..18`
 //! one.
 
-// The clock is the test's: it sees that no entry takes long.
-#![allow(clippy::disallowed_types)]
-
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::extremes_draw::{Draw, NAMES, ROOTS, USAGE_TYPES, catalogues, command, contract, hierarchy};
+use super::processor_time::processor_time;
 use super::test_shard::{Row, TestShard, account, key, rows};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
@@ -38,7 +36,7 @@ use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 const SEEDS: u64 = 24;
 const ENTRIES: usize = 150;
 
-/// Far more than any of these small entries, or questions, takes on a busy machine.
+/// Far more processor time than any of these small entries or queries needs.
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Slot and producer, with the last number and the epoch.
@@ -127,9 +125,10 @@ impl World {
         }
         let mut copy = if self.draw.one_in(6) { Some(restored(&mut self.shard.state)) } else { None };
         let before = self.shard.state.hash();
-        let begun = Instant::now();
+        let begun = processor_time();
         let applied = self.shard.state.apply(self.shard.index + 1, &entry, &self.shard.blobs);
-        assert!(begun.elapsed() < TIME_MAX, "an entry took {:?}", begun.elapsed());
+        let spent = processor_time() - begun;
+        assert!(spent < TIME_MAX, "an entry took {spent:?}");
         if let Some(copy) = &mut copy {
             let careful = copy.apply_carefully(self.shard.index + 1, &entry, &self.shard.blobs);
             assert_eq!(
@@ -441,7 +440,7 @@ impl World {
 
     /// Everything that a node asks a view for.
     fn ask(&mut self) {
-        let begun = Instant::now();
+        let begun = processor_time();
         let view = self.shard.state.view();
         let stamp = view.stamp;
         drop((self.due(), self.shard.state.due(Timestamp(i64::MAX), 1), self.shard.state.thresholds(stamp)));
@@ -468,7 +467,8 @@ impl World {
                 }
             }
         }
-        assert!(begun.elapsed() < TIME_MAX * 4, "the questions took {:?}", begun.elapsed());
+        let spent = processor_time() - begun;
+        assert!(spent < TIME_MAX * 4, "the questions took {spent:?}");
     }
 }
 

@@ -10,8 +10,12 @@ mod kinds_test;
 mod machine_test;
 mod measure_test;
 mod plan_returns_test;
+#[path = "../../../../tests/support/processor_time.rs"]
+pub(super) mod processor_time;
 mod refused_charges_test;
 mod returns_test;
+#[path = "../../../../tests/support/skip.rs"]
+mod skip;
 pub(super) mod test_bill_store;
 pub(super) mod test_shard;
 mod trials_test;

@@ -2,7 +2,7 @@
 //! reference model.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -169,12 +169,12 @@ impl Case {
         self.folded(|input| fold(input).map_err(|error| error.to_string()))
     }
 
-    /// How long the engine takes for the bills once it has read everything, and of how many counters they are made.
+    /// Returns the processor time of the fold alone, and the number of counters that it read.
     pub fn time(&self) -> Result<(Duration, usize), String> {
         self.folded(|input| {
-            let started = Instant::now();
+            let started = crate::processor_time::processor_time();
             fold(input).map_err(|error| error.to_string())?;
-            Ok((started.elapsed(), input.counters.len()))
+            Ok((crate::processor_time::processor_time() - started, input.counters.len()))
         })
     }
 

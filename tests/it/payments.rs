@@ -192,12 +192,11 @@ async fn an_order_that_hangs_holds_up_no_other() -> anyhow::Result<()> {
     shop.sandbox.set_faults(Faults { delay_answers: 100, delay_ms: 60_000, ..Faults::default() });
 
     // Some of six customers share a shard, and a call is given up after 20 seconds.
-    let begun = std::time::Instant::now();
     for at in 0..6 {
         shop.run(&format!("payments pay --customer c{at} --reference now")).await?;
         eventually("its order", async || Ok((shop.sandbox.paid() > at).then_some(()))).await?;
     }
-    assert!(begun.elapsed() < Duration::from_secs(19), "{:?}", begun.elapsed());
+    assert_eq!(count(&shop.client, "sending").await?, 6, "all six calls are open at the same time");
     assert!(shop.sandbox.payments().iter().all(|own| own.sends == 1));
     Ok(())
 }

@@ -230,10 +230,12 @@ async fn endpoints_that_hang_keep_nothing_from_one_that_answers() -> anyhow::Res
         let (name, url) = (format!("a{at}"), format!("http://{}/", silent.local_addr()?));
         shop.client.put_endpoint(PutEndpointRequest { name, url, ..Default::default() }).await?;
     }
-    let (inbox, begun) = (receiver(&shop, |_| 200).await?, Instant::now());
+    let inbox = receiver(&shop, |_| 200).await?;
     shop.add_cards(0..15, "tok").await?;
     eventually("all webhooks", async || Ok((inbox.lock().taken.len() == 15).then_some(()))).await?;
-    assert!(begun.elapsed() < Duration::from_secs(14), "it has waited for a call that times out after 15 s");
+    let node = shop.cluster.node(1).expect("it runs");
+    let timed_out = node.context().counts.webhooks.with_label_values(&["failed"]).get();
+    assert_eq!(timed_out, 0, "all webhooks arrive before the first hanging call times out");
     Ok(())
 }
 

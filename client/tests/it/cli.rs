@@ -217,24 +217,21 @@ const ASKING: &[&str] = &[
     "cluster backup --to FOLDER",
 ];
 
-/// Every verb against an endpoint, at once; how each ends, and that none took longer than two seconds.
+/// Runs all verbs at once and checks their exit codes. A verb that retries until its timeout hangs for an hour.
 async fn ends_soon(endpoint: &str, verbs: &[&str], expected: Exit) {
     let folder = tempfile::tempdir().unwrap();
     let file = write(folder.path(), "all.yaml", &format!("{CATALOGUE}---\n{HIERARCHY}"));
     let backup = folder.path().join("backup").display().to_string();
     let ends = verbs.iter().map(|verb| {
         let verb = verb.replace("FILE", &file).replace("FOLDER", &backup);
-        let line = format!("{verb} --endpoint {endpoint} --timeout 20");
+        let line = format!("{verb} --endpoint {endpoint} --timeout 3600");
         async move {
-            let begun = std::time::Instant::now();
-            let exit = reckoner(&line.split(' ').collect::<Vec<_>>()).await;
-            (line, exit, begun.elapsed())
+            let words: Vec<&str> = line.split(' ').collect();
+            let exit = tokio::time::timeout(Duration::from_secs(60), reckoner(&words)).await;
+            assert_eq!(exit.ok(), Some(expected), "{line}");
         }
     });
-    for (line, exit, took) in futures::future::join_all(ends).await {
-        assert_eq!(exit, expected, "{line}");
-        assert!(took < Duration::from_millis(2_500), "{line} took {took:?}");
-    }
+    futures::future::join_all(ends).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

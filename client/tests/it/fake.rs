@@ -86,6 +86,7 @@ pub struct World {
     pub faults: Faults,
     generation: u32,
     pub applied_batches: u64,
+    pub dropped_batches: u64,
     /// Of each shard's last batch that was answered.
     pub positions: BTreeMap<u32, Position>,
     pub refused: BTreeMap<Reason, u64>,
@@ -175,6 +176,7 @@ impl World {
             faults,
             generation: 0,
             applied_batches: 0,
+            dropped_batches: 0,
             positions: BTreeMap::new(),
             refused: BTreeMap::new(),
             waits_for_cluster: false,
@@ -294,6 +296,7 @@ impl World {
 
         // These faults strike before the batch is applied, so nothing is counted.
         if self.hits(self.faults.dropped) {
+            self.dropped_batches += 1;
             return failure(Failure {
                 reason: "UNAVAILABLE".to_owned(),
                 message: "dropped".to_owned(),

@@ -162,10 +162,12 @@ async fn a_push_that_breaks_off_ends_in_time_and_is_safe_to_repeat() {
     let texts = [line("acme", "1").repeat(3), with_id("1", "acme", "1")];
     for (at, text) in texts.iter().enumerate() {
         pushing.fake.world.lock().faults.dropped = 100;
-        let begun = std::time::Instant::now();
         let name = format!("{at}.jsonl");
         assert_eq!(pushing.push(&name, text, &["--timeout", "1"]).await, Exit::Unavailable);
-        assert!(begun.elapsed() < std::time::Duration::from_secs(5), "it took {:?}", begun.elapsed());
+        // Attempts are up to 100 ms apart: about 15 in one second, and over 300 in the default timeout of 30 seconds.
+        // A busy machine makes fewer.
+        let attempts = std::mem::take(&mut pushing.fake.world.lock().dropped_batches);
+        assert!(attempts < 75, "{attempts} attempts before the push gave up");
         pushing.fake.world.lock().faults.dropped = 0;
         assert_eq!(pushing.push(&name, text, &[]).await, Exit::Ok);
     }

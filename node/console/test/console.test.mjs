@@ -349,8 +349,9 @@ describe("the console", { skip }, () => {
     }
 
     town.run("token", "revoke", (await town.call("/v1/me", { token })).token.name);
-    await new Promise((wake) => setTimeout(wake, 1000));
-    assert.equal((await town.fetch("/v1/customers/acme/bills", { token })).status, 401);
+    const status = async () => (await town.fetch("/v1/customers/acme/bills", { token })).status;
+    for (let tries = 0; tries < 300 && (await status()) !== 401; tries++) await own.waitForTimeout(200);
+    assert.equal(await status(), 401);
     await own.getByText("This link is no longer valid").waitFor();
     const audit = JSON.stringify(await town.call("/v1/audit?page_size=10000"));
     assert.ok(

@@ -93,7 +93,7 @@ fn hierarchy(accounts: &[&str]) -> Document {
 
 async fn apply(client: &Client, job: &str, documents: Vec<Document>) -> Vec<String> {
     client.apply(job, documents).await.unwrap();
-    let reply = client.job(job, Duration::from_secs(20)).await.unwrap();
+    let reply = client.job(job, PATIENCE).await.unwrap();
     assert_eq!(reply.state, "done", "{reply:#?}");
     reply.steps.iter().map(|step| format!("{}: {}", step.name, step.detail)).collect()
 }
@@ -431,12 +431,13 @@ async fn a_refused_flush_stops_the_node() {
     node.ready(PATIENCE).await.unwrap();
 
     // A write succeeds while the disk works.
-    let client = Client::lazy(&[address], administrator()).unwrap().with_deadline(Duration::from_secs(3));
+    let client = Client::lazy(&[address], administrator()).unwrap();
     let producer = ProducerId::new("meter").unwrap();
     client.open_producer(&producer, None, None).await.unwrap();
 
     // Once the disk refuses, the same call fails and the node reports a fatal error.
     disk.set_refusing(true);
+    let client = client.with_deadline(Duration::from_secs(3));
     let refused = client.open_producer(&producer, None, None).await.unwrap_err();
     assert!(matches!(refused, Error::Unavailable { .. }), "nothing is acknowledged any more: {refused}");
     let reason = tokio::time::timeout(PATIENCE, node.failed()).await.unwrap();

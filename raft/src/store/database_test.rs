@@ -6,7 +6,7 @@ mod skip;
 use std::io;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::store::database::Database;
 use crate::store::disk::{Disk, FileSystemOf, Room, Space};
@@ -105,17 +105,25 @@ fn a_database_that_met_a_full_disk_stops_nobody() {
     let Some(disk) = SmallDisk::mount(12) else { return };
     let elsewhere = tempfile::tempdir().expect("a directory");
     let other = open(elsewhere.path(), Room::of(elsewhere.path(), 0));
-    let begin = Instant::now();
+    let (finished, rounds) = std::sync::mpsc::channel();
+    let worker = std::thread::spawn(move || {
+        for round in 0..10_u64 {
+            let path = disk.0.path().join("met");
+            let database = open(&path, Room::new(std::sync::Arc::new(BoastingDisk), 0));
+            assert_eq!(fill(&database).kind(), io::ErrorKind::StorageFull);
+            assert!(
+                database.flush().is_err() && database.insert(b"more", b"").is_err() && database.failure().is_some()
+            );
+            drop(database);
+            other.insert(&round.to_be_bytes(), b"goes on").expect("another one takes more");
+            other.flush().expect("and keeps it");
+            files::discard_dir(&path).expect("removed");
+            assert!(disk.free() > 10 << 20, "its room is free again");
+            finished.send(round).expect("the test is waiting");
+        }
+    });
     for round in 0..10_u64 {
-        let path = disk.0.path().join("met");
-        let database = open(&path, Room::new(std::sync::Arc::new(BoastingDisk), 0));
-        assert_eq!(fill(&database).kind(), io::ErrorKind::StorageFull);
-        assert!(database.flush().is_err() && database.insert(b"more", b"").is_err() && database.failure().is_some());
-        drop(database);
-        other.insert(&round.to_be_bytes(), b"goes on").expect("another one takes more");
-        other.flush().expect("and keeps it");
-        files::discard_dir(&path).expect("removed");
-        assert!(disk.free() > 10 << 20, "its room is free again");
+        assert_eq!(rounds.recv_timeout(Duration::from_secs(60)), Ok(round), "no call blocks");
     }
-    assert!(begin.elapsed() < Duration::from_secs(60), "nobody waits");
+    worker.join().expect("all rounds pass");
 }

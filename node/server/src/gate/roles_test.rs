@@ -123,7 +123,7 @@ async fn each_role_gets_its_calls_and_no_other() {
         |(kind, json): (&str, &'static str)| Document { kind: kind.into(), json: json.into(), source: kind.into() };
     let documents = [("Catalogue", catalogue), ("Hierarchy", hierarchy)].map(document).into();
     cluster.client().apply("acme", documents).await.unwrap();
-    assert_eq!(cluster.client().job("acme", Duration::from_secs(9)).await.unwrap().state, "done");
+    assert_eq!(cluster.client().job("acme", Duration::from_secs(60)).await.unwrap().state, "done");
     for call in CALLS.iter() {
         let Link { path, token } = cluster.client().create_link("acme".into(), 1).await.unwrap();
         let link = Client::lazy(&cluster.endpoints(), Credentials::Token(path.replace("/c/#", "")).into()).unwrap();

@@ -227,8 +227,8 @@ mod tests {
         assert_eq!((reading.now, reading.is_trusted), (Timestamp(5), false));
     }
 
-    #[test]
-    fn what_was_heard_before_a_jump_no_longer_counts() {
+    #[tokio::test(start_paused = true)]
+    async fn what_was_heard_before_a_jump_no_longer_counts() {
         const DAY: i64 = 86_400_000_000_000;
         let (clocks, voters, first) = (ClusterTime::new(false), BTreeSet::from([1, 2, 3]), Instant::now());
         let right = || DAY + first.elapsed().as_nanos() as i64;

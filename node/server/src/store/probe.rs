@@ -116,7 +116,16 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    /// Waits for reads on other threads, without advancing the paused clock.
+    async fn wait_until(is_done: impl Fn() -> bool) {
+        let begun = std::time::Instant::now();
+        while !is_done() {
+            assert!(begun.elapsed() < Duration::from_secs(60), "a read hangs");
+            tokio::task::yield_now().await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_store_that_fails_or_hangs_is_named() {
         let folder = tempfile::tempdir().unwrap();
         let (log, bills) = (folder.path().join("log"), folder.path().join("bills"));
@@ -132,15 +141,18 @@ mod tests {
 
         let (end, workers) = (CancellationToken::new(), Arc::new(BlockingWorkers) as Arc<dyn Workers>);
         probes.watch(&workers, &end);
-        tokio::time::sleep(PATIENCE + Duration::from_millis(200)).await;
+        let is_reading = |at: usize| probes.0[at].answer.lock().asked.is_some();
+        wait_until(|| !probes.errors().is_empty() && !is_reading(0) && is_reading(2)).await;
+        tokio::time::advance(PATIENCE + Duration::from_millis(200)).await;
         let errors = probes.errors();
         assert!(errors[0].starts_with("the bill store cannot be read (No such file"), "{errors:?}");
         assert_eq!(errors[1..], ["the document store has not responded to a test read for 1 s"]);
 
         fs::create_dir(folder.path().join("bills")).unwrap();
         go.send(()).unwrap();
-        tokio::time::sleep(INTERVAL + Duration::from_millis(200)).await;
-        assert_eq!(probes.errors(), Vec::<String>::new(), "both answer again");
+        wait_until(|| !(0..3).any(is_reading)).await;
+        tokio::time::advance(INTERVAL + Duration::from_millis(200)).await;
+        wait_until(|| probes.errors().is_empty()).await;
         end.cancel();
         drop(go);
     }

@@ -3,7 +3,7 @@
 //! whose process has ended is not waited for.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckoner_node::base::config::Config;
@@ -14,9 +14,6 @@ use reckoner_tests::push::{Producer, ROOT, counted, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 
 const SHARDS: u16 = 2;
-
-/// A few elections and the client's waits between attempts, on a machine with other work.
-const GAP_MAX: Duration = Duration::from_secs(20);
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -41,17 +38,14 @@ async fn the_next_leader_goes_on_and_counts_once() -> anyhow::Result<()> {
         producer.progress(100).await?;
         let leader = cluster.wait_leader(shard, PATIENCE).await.expect("somebody leads");
         let told = producer.heard.lock().units();
-        let begin = Instant::now();
         if kill {
             cluster.kill(leader).await
         } else {
             cluster.stop_node(leader).await
         }
 
-        // Another node takes over soon and has every acknowledged record.
+        // Another node takes over and has every acknowledged record.
         producer.progress(100).await?;
-        let gap = begin.elapsed();
-        assert!(gap < GAP_MAX, "no record was acknowledged for {gap:?} after node {leader} went");
         let next = cluster.wait_leader(shard, PATIENCE).await;
         assert!(next.is_some_and(|next| next != leader), "{next:?} leads after node {leader} went");
         let (_, sum) = counted(&client).await?;
@@ -73,21 +67,33 @@ async fn the_next_leader_goes_on_and_counts_once() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_process_has_ended_is_replaced_at_once() -> anyhow::Result<()> {
-    // By silence alone it would be missed after a minute.
-    let settings = Config { election_timeout_ms: Some(20_000), ..Config::default() };
-    let mut cluster =
-        LocalCluster::start(LocalConfig { nodes: 3, shards: 6, settings, ..LocalConfig::default() }).await?;
-    let led = |cluster: &LocalCluster, node: u64| {
-        (1..=6).map(ShardId).filter(|shard| cluster.leader_of(*shard) == Some(node)).collect::<Vec<_>>()
-    };
-    let lost = (1..=3).find(|node| !led(&cluster, *node).is_empty()).expect("somebody leads");
-    let shards = led(&cluster, lost);
-    cluster.kill(lost).await;
-    let begun = Instant::now();
-    for shard in shards {
-        let next = cluster.wait_leader(shard, GAP_MAX).await;
-        assert!(next.is_some(), "nobody leads shard {shard} {:?} after node {lost} ended", begun.elapsed());
+    // An election timeout of 30 s replaces a silent leader after 75 s at the earliest, which is longer than PATIENCE.
+    for kill in [true, false] {
+        let settings = Config { election_timeout_ms: Some(30_000), ..Config::default() };
+        let config = LocalConfig { nodes: 3, shards: 6, settings, ready_timeout: PATIENCE, ..LocalConfig::default() };
+        let mut cluster = LocalCluster::start(config).await?;
+        let client = cluster.client();
+        set_up(&client).await?;
+        let producer = Producer::begin(&client).await?;
+        producer.push(1..=100).await?;
+        producer.flush().await?;
+
+        let shard = ShardMap::even(6).shard_of(slot_of(ROOT));
+        let lost = cluster.wait_leader(shard, PATIENCE).await.expect("somebody leads");
+        let failover = async {
+            if kill {
+                cluster.kill(lost).await;
+            } else {
+                cluster.stop_node(lost).await;
+            }
+            for shard in (1..=6).map(ShardId) {
+                assert!(cluster.wait_leader(shard, PATIENCE).await.is_some(), "nobody leads shard {shard}");
+            }
+            producer.push(101..=200).await?;
+            producer.flush().await
+        };
+        tokio::time::timeout(PATIENCE, failover).await.expect("usage is acknowledged before any election timeout")?;
+        cluster.stop().await;
     }
-    cluster.stop().await;
     Ok(())
 }

@@ -2,11 +2,13 @@
 
 from datetime import datetime, timezone
 from decimal import Decimal
+from unittest import mock
 
 from market import BUYERS, SELLERS, MarketTest
 from shop import optional_module
 
 HOUR = datetime(2026, 10, 5, 12, tzinfo=timezone.utc)
+X509_V_FLAG_NO_CHECK_TIME = 0x200000
 
 
 class SellerAccessTest(MarketTest):
@@ -36,7 +38,21 @@ class SellerAccessTest(MarketTest):
             config=optional_module("botocore.config").Config(proxies={}),
         )
 
+    def ignore_certificate_dates(self):
+        """The certificate is dated by the shop's clock, which boto3 does not share. Issuer and name are still checked."""
+        session = optional_module("botocore.httpsession")
+        create_context = session.create_urllib3_context
+
+        def create_undated_context(*arguments, **options):
+            context = create_context(*arguments, **options)
+            context.verify_flags |= X509_V_FLAG_NO_CHECK_TIME
+            return context
+
+        self.enterContext(mock.patch.object(session, "create_urllib3_context", create_undated_context))
+
     def test_boto3_meters_each_hour_once(self):
+        self.ignore_certificate_dates()
+
         def record(**fields):
             return {"Timestamp": HOUR, "CustomerIdentifier": "acme", "Dimension": "queries", "Quantity": 4} | fields
 

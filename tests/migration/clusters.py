@@ -9,6 +9,7 @@ from pathlib import Path
 from harness import ROOT, Installation
 
 BINARY = Path(os.environ.get("RECKONER_BINARY", ROOT / "target/debug/reckoner"))
+CLOCK_VARIABLES = ("LD_PRELOAD", "RECKONER_TESTS_TOLD")
 
 
 class ClusterTest(unittest.TestCase):
@@ -17,10 +18,16 @@ class ClusterTest(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.offline = self.enterContext(Installation(BINARY, self.folder))
+        self.offline.set_clock("2026-12-15T12:00:00")
+
+    def installation(self) -> Installation:
+        """All installations share the clock and the folder, and with the folder their secret."""
+        installation = self.enterContext(Installation(BINARY, self.folder))
+        installation.environment |= {key: self.offline.environment[key] for key in CLOCK_VARIABLES}
+        return installation
 
     def cluster(self, name: str) -> Installation:
-        """The clusters share the folder, and with it their secret."""
-        cluster = self.enterContext(Installation(BINARY, self.folder))
+        cluster = self.installation()
         cluster.serve(f"data-{name}", flags="--shards 2")
         return cluster
 

@@ -124,6 +124,7 @@ class Migration:
 def migrate(binary: Path, customers: int) -> int:
     """Returns the number of real bills."""
     with tempfile.TemporaryDirectory() as folder, Installation(binary, Path(folder)) as cluster:
+        cluster.set_clock("2026-12-15T12:00:00")
         migration = Migration(cluster, customers)
         real = migration.play()
         migration.check(real)

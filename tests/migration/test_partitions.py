@@ -1,7 +1,7 @@
 """Two partitions from one folder, and the differences that `diff` and `parity` name."""
 
-from clusters import BINARY, ClusterTest
-from harness import Installation, free_address
+from clusters import ClusterTest
+from harness import free_address
 
 PRICES = """
 kind: Catalogue
@@ -34,7 +34,7 @@ class Partitions(ClusterTest):
         self.write(f"{name}/customers.csv", f"customer,since,contract\n{name}-acme,2026-09-01,ten\n")
         clause = "{ id: off, mechanism: percent, kind: cross_service, percent: 10 }"
         self.write(f"{name}/deals.yaml", f"{{ kind: Contract, name: ten, clauses: [{clause}] }}")
-        node = self.enterContext(Installation(BINARY, self.folder))
+        node = self.installation()
         address = free_address()
         secret = self.write(f"{name}.secret", node.run("secret"))
         (self.folder / secret).chmod(0o600)

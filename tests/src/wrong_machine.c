@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -33,6 +34,23 @@ int clock_gettime(clockid_t clock, struct timespec *at) {
         at->tv_nsec = now % SECOND;
     }
     return result;
+}
+
+/* Node.js, Chromium and OpenSSL read the clock through these two, which do not call clock_gettime. */
+int gettimeofday(struct timeval *restrict at, void *restrict zone) {
+    (void)zone;
+    struct timespec now;
+    if (clock_gettime(CLOCK_REALTIME, &now) != 0) return -1;
+    at->tv_sec = now.tv_sec;
+    at->tv_usec = now.tv_nsec / 1000;
+    return 0;
+}
+
+time_t time(time_t *at) {
+    struct timespec now;
+    if (clock_gettime(CLOCK_REALTIME, &now) != 0) return -1;
+    if (at) *at = now.tv_sec;
+    return now.tv_sec;
 }
 
 static int flush(const char *name, int file) {

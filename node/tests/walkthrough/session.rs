@@ -104,7 +104,8 @@ fn run(steps: &[Step], folder: &Path, default_address: &str) -> String {
         writeln!(script, "{}\necho \"=== {at} $?\"", step.typed).expect("a string takes everything");
     }
     let path = format!("{}:{}", folder.join("programs").display(), std::env::var("PATH").unwrap_or_default());
-    let output = Command::new("timeout")
+    let output = Command::new(root().join("tests/support/fixed-date"))
+        .arg("timeout")
         .args(["--kill-after=10", &PATIENCE.to_string(), "bash", "-c", &format!("{{ {script} }} 2>&1")])
         .current_dir(folder)
         .env("PATH", path)
@@ -113,8 +114,8 @@ fn run(steps: &[Step], folder: &Path, default_address: &str) -> String {
         .env("RECKONER_ENDPOINT", default_address)
         .env("RECKONER_NODE_LISTEN", default_address)
         .output()
-        .expect("bash is there");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+        .expect("these tests need python3");
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
 fn first_missing<'p>(shown: &[&'p str], output: &str, comparison: Comparison) -> Option<&'p str> {

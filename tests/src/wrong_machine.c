@@ -4,6 +4,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -51,6 +52,15 @@ time_t time(time_t *at) {
     if (clock_gettime(CLOCK_REALTIME, &now) != 0) return -1;
     if (at) *at = now.tv_sec;
     return now.tv_sec;
+}
+
+/* The kernel compares this deadline with the real clock. Without the correction, Chromium's crash handler spins. */
+int sem_timedwait(sem_t *restrict semaphore, const struct timespec *restrict deadline) {
+    int64_t ahead = told ? told[0] : 0;
+    struct timespec at = {deadline->tv_sec - ahead / SECOND, deadline->tv_nsec - ahead % SECOND};
+    if (at.tv_nsec < 0) at.tv_sec--, at.tv_nsec += SECOND;
+    if (at.tv_nsec >= SECOND) at.tv_sec++, at.tv_nsec -= SECOND;
+    return sem_clockwait(semaphore, CLOCK_REALTIME, &at);
 }
 
 static int flush(const char *name, int file) {

@@ -17,7 +17,10 @@ const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 const BINARY = resolve(process.env.RECKONER ?? join(PACKAGE, "../../target/debug/reckoner"));
 const TIMEOUT_MS = 120_000;
 
-for (const name of Object.keys(process.env).filter((own) => own.startsWith("RECKONER"))) delete process.env[name];
+// RECKONER_TESTS_TOLD stays, because it gives the node the same fixed date as this process.
+for (const name of Object.keys(process.env).filter((key) => /^RECKONER(?!_TESTS_TOLD)/.test(key))) {
+  delete process.env[name];
+}
 
 async function run(cwd, command, ...words) {
   const done = promisify(execFile)(command, words, { cwd, timeout: TIMEOUT_MS });

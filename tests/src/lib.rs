@@ -22,8 +22,6 @@ pub mod network_namespaces;
 pub mod oracle;
 pub mod outside_caller;
 pub mod processes;
-#[path = "../support/processor_time.rs"]
-pub mod processor_time;
 pub mod producers;
 pub mod push;
 pub mod replicas;
@@ -39,6 +37,7 @@ pub mod snapshot_mutations;
 pub mod soak;
 pub mod soak_command;
 pub mod soak_log;
+pub mod soak_properties;
 pub mod token_holder;
 pub mod virtual_time;
 pub mod world;

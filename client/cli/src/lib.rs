@@ -53,7 +53,6 @@ mod connect;
 mod convert;
 pub mod output;
 mod replay;
-mod reply_json;
 mod table;
 
 use std::path::PathBuf;
@@ -62,7 +61,7 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
-use futures::future::BoxFuture;
+use futures::future::LocalBoxFuture;
 use output::{Form, Out};
 
 use reckoner_files::db8d293;
@@ -297,7 +296,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
 
 /// The body of an async function is compiled in each crate that polls it. A box keeps all commands in this crate.
 #[inline(never)]
-fn boxed(command: Command, globals: &Globals) -> BoxFuture<'_, Exit> {
+fn boxed(command: Command, globals: &Globals) -> LocalBoxFuture<'_, Exit> {
     Box::pin(dispatch(command, globals))
 }
 

@@ -4,7 +4,7 @@ use csv::StringRecord;
 
 use super::table::cells::{cell, check_intact, may_be_damaged};
 use super::table::headings::{FieldNames, listed};
-use super::written::RecordTexts;
+use reckoner_sdk::record_text::RecordTexts;
 
 /// The fields of a record that have a column of their own.
 pub const FIELDS: [&str; 11] =

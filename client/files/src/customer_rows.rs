@@ -16,9 +16,9 @@ use super::table::numbers::{DecimalMark, read_number};
 use super::table::options::TableOptions;
 use super::table::reader::{ExpectedHeader, RowFault, TableReader};
 use super::table::times::TimeReader;
-use super::written::Value;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::CreateCustomerRequest;
+use reckoner_sdk::record_text::Value;
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 
 /// The columns of a customer import.
@@ -81,7 +81,8 @@ fn assignment(text: &str) -> Result<ColumnName, String> {
 }
 
 impl ImportOptions {
-    pub(crate) fn open(&self, path: &Path) -> Result<Input, Error> {
+    #[doc(hidden)]
+    pub fn open(&self, path: &Path) -> Result<Input, Error> {
         OpenInput::new(path)?.read_table(&self.table)
     }
 

@@ -67,7 +67,8 @@ static PRINTS_OLD_KEYS: AtomicBool = AtomicBool::new(false);
 
 /// A command line in the current spelling.
 #[derive(Debug, PartialEq)]
-pub(crate) struct CommandLine {
+#[doc(hidden)]
+pub struct CommandLine {
     pub arguments: Vec<OsString>,
     /// Whether its caller may expect the old JSON keys.
     pub prints_old_keys: bool,
@@ -76,7 +77,8 @@ pub(crate) struct CommandLine {
 }
 
 /// Translates a command line, which begins with the program's name.
-pub(crate) fn command_line(mut arguments: Vec<OsString>) -> CommandLine {
+#[doc(hidden)]
+pub fn command_line(mut arguments: Vec<OsString>) -> CommandLine {
     let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
     let is_word = |at: &usize| {
         !arguments[*at].as_encoded_bytes().starts_with(b"-")
@@ -114,11 +116,13 @@ pub const INSECURE_IS_IGNORED: &str =
     "the 'insecure' option is ignored because callers always need credentials; see docs/operate/access.md";
 
 /// Makes this process print the old JSON keys beside the current ones.
-pub(crate) fn print_old_keys() {
+#[doc(hidden)]
+pub fn print_old_keys() {
     PRINTS_OLD_KEYS.store(true, Ordering::Relaxed);
 }
 
-pub(crate) fn prints_old_keys() -> bool {
+#[doc(hidden)]
+pub fn prints_old_keys() -> bool {
     PRINTS_OLD_KEYS.load(Ordering::Relaxed)
 }
 
@@ -186,7 +190,8 @@ fn translate_value(field: &str, text: &mut String) -> bool {
 }
 
 /// Adds the old keys to a command's JSON output, and gives values the form that the release printed.
-pub(crate) fn add_old_keys(value: &mut Value) {
+#[doc(hidden)]
+pub fn add_old_keys(value: &mut Value) {
     let fields = match value {
         Value::Array(items) => return items.iter_mut().for_each(add_old_keys),
         Value::Object(fields) => fields,
@@ -232,7 +237,8 @@ fn add_line_keys(bill: &mut Map<String, Value>) -> Option<()> {
 }
 
 /// Whether a text is the manifest of one of the release's backups.
-pub(crate) fn is_manifest(text: &[u8]) -> bool {
+#[doc(hidden)]
+pub fn is_manifest(text: &[u8]) -> bool {
     has_key_in_place_of(text, "seal", "checksum")
 }
 

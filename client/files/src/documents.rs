@@ -6,19 +6,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::problem::{DocumentPath, PathPart, Problem, Problems};
+use reckoner_shard::base::problem::{DocumentPath, Problem, Problems};
 use reckoner_shard::base::spelling::SpellChecker;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::hints;
 use reckoner_shard::contract::shared::check::{check_alone, check_catalogue};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_plan::PlanDocument;
-use reckoner_shard::pricing::shared_terms::{SharedKind, SharedTerms};
 
 use super::clauses::{read_contract, read_with_list};
 use super::finding::{Finding, Source};
@@ -218,14 +213,16 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding
 }
 
 /// The content of some files.
-pub(crate) struct Folder {
+#[doc(hidden)]
+pub struct Folder {
     pub documents: Vec<SourceDocument>,
     pub partition: Option<PartitionDocument>,
     pub findings: Vec<Finding>,
 }
 
 /// [`read_files`], which also returns the partition.
-pub(crate) fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
+#[doc(hidden)]
+pub fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
     let sources = files.iter().map(|file| load(file)).collect::<Result<Vec<_>, _>>()?;
     let partition = match partition::find(&sources) {
         Ok(partition) => partition,
@@ -252,7 +249,8 @@ pub(crate) fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
 }
 
 /// Reads a YAML file that holds one list. A file without content is an empty list.
-pub(crate) fn read_list<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
+#[doc(hidden)]
+pub fn read_list<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
     let source = load(path)?;
     let lists = parse(&source)
         .and_then(|nodes| nodes.iter().map(|node| read::<Vec<T>>(&source, node)).collect::<Result<Vec<_>, _>>());

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, BadId, CatalogueName};
 use reckoner_shard::base::money::{BadNumber, Money};
 use reckoner_shard::base::time::CycleId;
@@ -85,7 +84,8 @@ pub fn bundle_of(
 }
 
 /// A proposed contract as the cluster would store it, with the grants of the `stored` one.
-pub(crate) fn with_grants(
+#[doc(hidden)]
+pub fn with_grants(
     mut proposed: ContractDocument,
     stored: Option<&ContractDocument>,
 ) -> Result<ContractDocument, Error> {
@@ -143,11 +143,8 @@ pub fn as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: C
 }
 
 /// The shared terms of a proposed catalogue, as if its new versions had started by a cycle.
-pub(crate) fn shared_as_of(
-    proposed: &CatalogueDocument,
-    current: &CatalogueDocument,
-    cycle: CycleId,
-) -> Vec<SharedTerms> {
+#[doc(hidden)]
+pub fn shared_as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: CycleId) -> Vec<SharedTerms> {
     let applies = |terms: &&SharedTerms| terms.effective <= cycle || !current.shared.contains(terms);
     let started = |terms: &SharedTerms| SharedTerms { effective: terms.effective.min(cycle), ..terms.clone() };
     proposed.shared.iter().filter(applies).map(started).collect()
@@ -206,7 +203,8 @@ fn causes(pair: [&[BillBody]; 2]) -> Vec<EffectCause> {
 }
 
 /// What bills come to by the price, pool, subscription or clause that made their lines.
-pub(crate) fn by_maker(bodies: &[BillBody]) -> BTreeMap<String, Money> {
+#[doc(hidden)]
+pub fn by_maker(bodies: &[BillBody]) -> BTreeMap<String, Money> {
     let mut sums = BTreeMap::new();
     for line in bodies.iter().flat_map(|body| &body.lines) {
         add(&mut sums, maker(line), line.amount);
@@ -226,7 +224,8 @@ fn maker(line: &Line) -> String {
     }
 }
 
-pub(crate) fn add(sums: &mut BTreeMap<String, Money>, what: String, amount: Money) {
+#[doc(hidden)]
+pub fn add(sums: &mut BTreeMap<String, Money>, what: String, amount: Money) {
     // Bills were summed without overflow when they were made, so parts of them can be.
     sums.entry(what).or_default().0 += amount.0;
 }

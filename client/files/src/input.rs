@@ -139,7 +139,8 @@ impl Input {
     }
 
     /// All bytes, including a byte-order mark.
-    pub(crate) fn bytes(&self) -> impl BufRead + use<> {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> impl BufRead + use<> {
         BufReader::with_capacity(BUFFER_BYTES, self.bytes.reader())
     }
 

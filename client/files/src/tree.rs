@@ -242,6 +242,8 @@ impl<'de> Visitor<'de> for ShapeVisitor {
 
 #[cfg(test)]
 mod tests {
+    use reckoner_shard::base::problem::PathPart;
+
     use super::*;
 
     fn source(text: &str) -> Arc<Source> {

@@ -20,8 +20,8 @@ use super::table::headings::listed;
 use super::table::numbers::read_number;
 use super::table::reader::{ExpectedHeader, RowFault, TableReader, TableRow};
 use super::table::source::{Source, SourceReader};
-use super::written::{RecordTexts, RecordView};
 use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::{RecordTexts, RecordView};
 use reckoner_sdk::text_value::MaybeText;
 
 /// The producer of records that name none. It is the same for all files, so that a record in two files counts once.
@@ -208,7 +208,8 @@ impl UsageReader {
     }
 
     /// Skips rows of a table as long as they have an id, without reading their other cells. Returns their number.
-    pub(crate) fn skip_rows_with_ids(&mut self) -> Result<u64, Error> {
+    #[doc(hidden)]
+    pub fn skip_rows_with_ids(&mut self) -> Result<u64, Error> {
         let mut count = 0;
         while let (Rows::Table(table), 1, 1, false) = (&mut self.rows, self.mappers.len(), self.next_mapper, self.over)
         {

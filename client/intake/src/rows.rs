@@ -10,9 +10,9 @@ use serde_json::value::RawValue;
 
 use super::calendars::Calendars;
 use super::records::{RecordBody, RecordHead, Records};
-use super::text_value::{MaybeText, is_unique};
 use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
 use reckoner_sdk::record_text::RecordView;
+use reckoner_sdk::text_value::{MaybeText, is_unique};
 
 /// A request body in JSON.
 #[derive(Default, Deserialize)]

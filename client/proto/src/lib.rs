@@ -4,3 +4,4 @@
 
 pub mod grpc;
 pub mod proto;
+mod reply_json;

@@ -1,5 +1,5 @@
-//! The generated contract `reckoner.v1`: its messages, and in [`rpc`] its calls and services, as `proto/` states them.
-//! Nothing here is written by hand; `wire` is where these types meet the domain's.
+//! The generated contract `reckoner.v1`: its messages, and in [`rpc`] its calls and services, as the proto files state
+//! them. The module `wire` of `reckoner-sdk` converts them to and from the domain's types.
 
 #![allow(clippy::all, rustdoc::all)]
 
@@ -10,3 +10,10 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 
 /// Name in every ErrorInfo of this product.
 pub const ERROR_DOMAIN: &str = "reckoner";
+
+impl Event {
+    /// Orders the events of all slots, the same way every time: by time, slot and number.
+    pub fn order(&self) -> (i64, Option<u32>, u64) {
+        (self.at_ns, self.id.split('_').nth(1).and_then(|slot| slot.parse().ok()), self.number)
+    }
+}

@@ -68,8 +68,9 @@ impl Home {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct CachedAccount {
-    pub(crate) members: Arc<[Member]>,
+#[doc(hidden)]
+pub struct CachedAccount {
+    pub members: Arc<[Member]>,
     /// Before the question.
     pub(crate) asked: Instant,
     /// The account's own slot answered, as it was then.
@@ -96,7 +97,8 @@ impl Directory {
         accounts.get(account).is_none_or(|cached| cached.members.iter().any(|member| member.holds(at)))
     }
 
-    pub(crate) fn cached(&self, account: &AccountId) -> Option<CachedAccount> {
+    #[doc(hidden)]
+    pub fn cached(&self, account: &AccountId) -> Option<CachedAccount> {
         self.accounts.lock().get(account).filter(|cached| cached.asked.elapsed() < HOME_RETENTION).cloned()
     }
 

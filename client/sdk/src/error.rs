@@ -70,7 +70,8 @@ impl Error {
     }
 
     /// Whether the node does not know the call, because it runs an earlier release.
-    pub(crate) fn is_unimplemented(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_unimplemented(&self) -> bool {
         matches!(self, Error::Invalid { message } if message.starts_with(&code_word(Code::Unimplemented)))
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use reckoner_raft::error::Error;
@@ -145,7 +146,22 @@ impl Node {
     }
 
     /// Starts a node from its parts, in this order: groups, what all share, actors, server.
-    pub async fn start(config: Config, identity: Identity, mut environment: Environment) -> Result<Node, StartError> {
+    pub async fn start(config: Config, identity: Identity, environment: Environment) -> Result<Node, StartError> {
+        Node::boxed_start(config, identity, environment).await
+    }
+
+    /// The body of an async function is compiled in each crate that polls it, and with it every task that it spawns. A
+    /// box keeps the node's actors and loops in this crate.
+    #[inline(never)]
+    fn boxed_start(
+        config: Config,
+        identity: Identity,
+        environment: Environment,
+    ) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(Node::start_parts(config, identity, environment))
+    }
+
+    async fn start_parts(config: Config, identity: Identity, mut environment: Environment) -> Result<Node, StartError> {
         let counts = Counts::default();
         environment.journal = Arc::new(TimedJournal { inner: environment.journal, flushes: counts.flushes.clone() });
         let address = config.advertised(environment.listener.address);

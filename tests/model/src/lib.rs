@@ -11,6 +11,10 @@ pub mod fold;
 pub mod journal;
 pub mod model;
 pub mod off_cycle_bills;
+#[path = "../../support/processor_time.rs"]
+mod processor_time;
+#[path = "../../support/skip.rs"]
+mod skip;
 pub mod year_checks;
 
 /// The reference model spends much of its time allocating.

@@ -118,7 +118,7 @@ fn sources() -> Vec<Source> {
     let root = root();
     let mut found = Vec::new();
     for (package, _) in PACKAGES {
-        for folder in ["src", "it", "tests", "benches"] {
+        for folder in ["src", "it", "tests", "support", "benches"] {
             walk(&root.join(package).join(folder), &mut found);
         }
     }

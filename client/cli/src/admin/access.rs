@@ -15,7 +15,7 @@ use crate::{Exit, Globals};
 use reckoner_files::input::Input;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{self, CreateTokenRequest, Grant, NewToken, Token};
+use reckoner_sdk::proto::{CreateTokenRequest, Grant, NewToken, Token};
 use reckoner_sdk::trust::audit;
 use reckoner_sdk::trust::secret::Secret;
 pub use reckoner_sdk::wording::role_name;

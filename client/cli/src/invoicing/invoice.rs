@@ -13,7 +13,7 @@ use crate::output::Out;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_render::invoice::print::{Format, Printout, print};
+use reckoner_render::invoice::print::{Format, print};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task::Offload;
@@ -46,9 +46,9 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
     })?;
     let reader = InvoiceReader::new(client.clone(), Offload::in_place());
     let invoice = reader.one(&arguments.customer, &arguments.bill).await?;
-    let Printout { bytes, warnings } = match &arguments.browser {
+    let (bytes, warnings) = match &arguments.browser {
         Some(browser) if format == Format::Pdf => print_in_browser(browser, &invoice).await?,
-        _ => print(&invoice, format)?,
+        _ => print(&invoice, format).map(|printout| (printout.bytes, printout.warnings))?,
     };
     warnings.iter().for_each(|warning| out.warn(warning));
 
@@ -60,13 +60,14 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
     Ok(Exit::Ok)
 }
 
-async fn print_in_browser(browser: &Path, invoice: &Invoice) -> Result<Printout, Error> {
+/// Returns the PDF and any warnings.
+async fn print_in_browser(browser: &Path, invoice: &Invoice) -> Result<(Vec<u8>, Vec<String>), Error> {
     let next = "omit --browser and RECKONER_BROWSER to use the built-in PDF writer";
     let bytes = pdf(browser, &html::page(invoice)?)
         .await
         .map_err(|error| Error::invalid(format!("{} did not produce a PDF: {error}; {next}", browser.display())))?;
     let warning = invoice.is_e_invoice().then(|| format!("a PDF from a browser has no Factur-X data; {next}"));
-    Ok(Printout { bytes, warnings: Vec::from_iter(warning) })
+    Ok((bytes, Vec::from_iter(warning)))
 }
 
 async fn pdf(browser: &Path, page: &str) -> std::io::Result<Vec<u8>> {

@@ -25,6 +25,11 @@ use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 
+/// The latency of single rows does not matter for a file, so its batches may take this long to fill.
+const BATCH_AGE_MAX: Duration = Duration::from_millis(250);
+/// Rows that are compared with the catalogue before a mapping is used.
+const ROWS_SAMPLED: usize = 100;
+
 /// One run of the command.
 struct Push<'p> {
     client: &'p Client,
@@ -193,7 +198,8 @@ impl<'p> Push<'p> {
             false => vec![(name.clone(), Some(blake3::hash(b"quantities").into()), None)],
         };
         for quantity in &self.options.quantities {
-            let options = ReadOptions { quantities: vec![quantity.clone()], ..self.options.clone() };
+            let mut options = self.options.clone();
+            options.quantities = vec![quantity.clone()];
             passes.push((
                 producer_named(&format!("{name}/{}", quantity.usage_type))?,
                 mapping_key(&options),

@@ -70,6 +70,8 @@ impl PushArguments {
     }
 
     pub fn read_options(&self) -> ReadOptions {
-        ReadOptions { quantities: self.quantities.clone(), table: self.table.clone(), ..self.mapping().into() }
+        let mut options = ReadOptions::from(self.mapping());
+        (options.quantities, options.table) = (self.quantities.clone(), self.table.clone());
+        options
     }
 }

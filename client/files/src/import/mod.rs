@@ -5,7 +5,8 @@
 mod apart;
 pub mod aws;
 pub mod azure;
-pub(crate) mod bill;
+#[doc(hidden)]
+pub mod bill;
 pub mod build;
 pub mod item;
 mod json;

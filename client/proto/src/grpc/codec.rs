@@ -43,6 +43,6 @@ impl Decoder for BytesCodec {
 }
 
 /// Reads a message, and fails as tonic's own codec does.
-pub(crate) fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
+pub fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
     M::decode(bytes).map_err(|error| Status::internal(error.to_string()))
 }

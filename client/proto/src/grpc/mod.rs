@@ -3,6 +3,7 @@
 //! awaits it. `build/services.rs` writes the calls' constants and the services' traits from the protos.
 
 pub mod call;
-pub(crate) mod codec;
+#[doc(hidden)]
+pub mod codec;
 pub mod service;
 pub mod stub;

@@ -35,8 +35,8 @@ impl Stub {
     }
 
     /// The connection itself, on which a node also answers its HTTP API.
-    #[cfg(feature = "kafka")]
-    pub(crate) fn into_channel(self) -> Channel {
+    #[doc(hidden)]
+    pub fn into_channel(self) -> Channel {
         self.channel
     }
 

@@ -2,15 +2,18 @@
 //! [`run::export`] is the place to begin; [`event_journal::journal`] books the events of some days, payments too.
 
 pub mod by_slot;
-pub(crate) mod charges;
+#[doc(hidden)]
+pub mod charges;
 mod commitments;
 pub mod dataset;
 pub mod event_journal;
-pub(crate) mod files;
+#[doc(hidden)]
+pub mod files;
 mod focus;
 mod journal;
 pub mod parquet;
-pub(crate) mod partitions;
+#[doc(hidden)]
+pub mod partitions;
 mod plain;
 mod prepayments;
 pub mod run;

@@ -285,7 +285,8 @@ impl Batcher {
         Ok(quantity.map(|quantity| (series, quantity, extra)))
     }
 
-    pub(crate) fn refuse(&self, number: Option<u64>, id: &str, refusal: Refusal) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub fn refuse(&self, number: Option<u64>, id: &str, refusal: Refusal) -> Result<(), Error> {
         let number = {
             let mut open = self.shared.open.lock();
             let number = self.shared.epoch.map(|_| number.unwrap_or(open.last_number + 1));

@@ -16,7 +16,7 @@ use crate::directory::Member;
 use crate::error::Error;
 
 /// Serves one batcher and one buffer.
-pub(crate) struct Feeder<'a> {
+pub struct Feeder<'a> {
     client: &'a Client,
     batcher: &'a Batcher,
     accounts: Vec<KnownAccount>,

@@ -7,6 +7,7 @@ pub mod gather;
 pub mod records;
 
 mod driver;
-pub(crate) mod feeder;
+#[doc(hidden)]
+pub mod feeder;
 mod lane;
 mod numbers;

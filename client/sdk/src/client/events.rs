@@ -39,10 +39,3 @@ impl Client {
         all_pages(request.page_token.clone(), page, |reply| (reply.events, reply.next_page_token)).await
     }
 }
-
-impl proto::Event {
-    /// Orders the events of all slots, the same way every time: by time, slot and number.
-    pub fn order(&self) -> (i64, Option<u32>, u64) {
-        (self.at_ns, self.id.split('_').nth(1).and_then(|slot| slot.parse().ok()), self.number)
-    }
-}

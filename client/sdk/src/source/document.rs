@@ -42,7 +42,8 @@ impl Document {
     }
 
     /// The catalogue and the first cycle of a document that is stored in a catalogue.
-    pub(crate) fn part_of(&self) -> Option<(&CatalogueName, CycleId)> {
+    #[doc(hidden)]
+    pub fn part_of(&self) -> Option<(&CatalogueName, CycleId)> {
         match self {
             Document::Plan(own) => Some((&own.catalogue, own.effective.cycle())),
             Document::Shared(own) => Some((&own.catalogue, own.effective)),
@@ -51,7 +52,8 @@ impl Document {
     }
 
     /// Names such a document in a message.
-    pub(crate) fn title(&self) -> String {
+    #[doc(hidden)]
+    pub fn title(&self) -> String {
         match self {
             Document::Shared(own) if own.name.is_some() => own.to_string(),
             Document::Shared(_) => "the TaxRates document".to_owned(),

@@ -69,7 +69,9 @@ fn found(change: Change) -> Option<usize> {
             }
             model.check(&mut shard);
         };
-        catch_unwind(AssertUnwindSafe(history)).is_err()
+        // Only a failed check counts. Any other crash, such as an `unwrap`, has not found the fault.
+        let is_check = |message: &String| message.starts_with("assertion ");
+        catch_unwind(AssertUnwindSafe(history)).is_err_and(|panic| panic.downcast_ref().is_some_and(is_check))
     })
 }
 

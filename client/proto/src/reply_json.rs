@@ -1,10 +1,9 @@
 //! The replies about payments and events as `-o json` prints them: in the words of the contract, with instants as text.
 
-use reckoner_shard::base::time::Timestamp;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use serde_json::{Value, json};
 
-use reckoner_sdk::proto;
+use crate::proto;
 
 /// Each message names all its fields, so that a new field of the contract cannot be forgotten here.
 macro_rules! as_json {
@@ -57,7 +56,7 @@ impl Serialize for proto::Event {
         let proto::Event { id, number, r#type, at_ns, customer, text, data, postings } = self;
         let data: Value = serde_json::from_str(data).unwrap_or_else(|_| json!(data));
         let event = json!({
-            "id": id, "number": number, "type": r#type, "at": Timestamp(*at_ns), "customer": customer, "text": text,
+            "id": id, "number": number, "type": r#type, "at": instant(*at_ns), "customer": customer, "text": text,
             "data": data, "postings": postings,
         });
         event.serialize(serializer)
@@ -69,7 +68,7 @@ impl Serialize for proto::FailedMail {
         let proto::FailedMail { event, customer, text, reason, attempts, retry_at_ns } = self;
         let failure = json!({
             "event": event, "customer": customer, "text": text, "reason": reason, "attempts": attempts,
-            "retry_at": retry_at_ns.map(Timestamp),
+            "retry_at": retry_at_ns.map(instant),
         });
         failure.serialize(serializer)
     }
@@ -80,7 +79,7 @@ impl Serialize for proto::Endpoint {
         let proto::Endpoint { name, url, types, customer, state, round, secret, since_ns } = self;
         let endpoint = json!({
             "name": name, "url": url, "types": types, "customer": customer, "state": state, "round": round,
-            "secret": secret, "since": Timestamp(*since_ns),
+            "secret": secret, "since": instant(*since_ns),
         });
         endpoint.serialize(serializer)
     }
@@ -91,8 +90,13 @@ impl Serialize for proto::Sale {
         let proto::Sale { buyer, bill, service, offer, sale, collected, change, currency, changed_at_ns } = self;
         json!({
             "buyer": buyer, "bill": bill, "service": service, "offer": offer, "sale": sale, "collected": collected,
-            "change": change, "currency": currency, "changed_at": Timestamp(*changed_at_ns),
+            "change": change, "currency": currency, "changed_at": instant(*changed_at_ns),
         })
         .serialize(serializer)
     }
+}
+
+/// Nanoseconds since 1970 as RFC 3339 text in UTC.
+fn instant(nanoseconds: i64) -> String {
+    jiff::Timestamp::from_nanosecond(nanoseconds.into()).expect("every i64 is within jiff's range").to_string()
 }

@@ -5,13 +5,14 @@
 
 use std::fmt;
 use std::path::Path;
+use std::process::ExitStatus;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use clap::ValueEnum;
 
-use crate::soak;
+use crate::{failure_cause, soak};
 
 /// A bug put in on purpose, chosen when a run starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -172,8 +173,10 @@ pub fn word(value: impl ValueEnum) -> String {
 pub struct BugReport {
     /// What was put in.
     pub fault: Fault,
-    /// The first seed that failed, and why; none within the budget.
+    /// The seed that violated an invariant, and the violation. `None` if no seed within the budget did.
     pub by: Option<(u64, String)>,
+    /// Seeds that failed without violating an invariant, and how. They do not count.
+    pub other_failures: Vec<(u64, String)>,
 }
 
 impl fmt::Display for BugReport {
@@ -183,7 +186,11 @@ impl fmt::Display for BugReport {
             Some((seed, check)) => (seed.to_string(), check.as_str()),
             None => ("-".to_owned(), "NOT FOUND: the simulation has become blind"),
         };
-        write!(f, "{:<22} | {:<6} | {budget:>6} | {seed:>4} | {check}", word(bug), word(layer))
+        write!(f, "{:<22} | {:<6} | {budget:>6} | {seed:>4} | {check}", word(bug), word(layer))?;
+        for (seed, failure) in &self.other_failures {
+            write!(f, "\n    seed {seed} does not count: {failure}")?;
+        }
+        Ok(())
     }
 }
 
@@ -195,12 +202,23 @@ pub fn header() -> String {
 /// Looks for one fault within its budget.
 pub fn find(program: &Path, fault: Fault) -> BugReport {
     let extra = ["--layer", &word(fault.layer), "--bug", &word(fault.bug)].map(str::to_owned);
-    let by = (1..=fault.budget).find_map(|seed| {
-        let (good, words) = soak::seed(program, seed, &extra);
-        // Exit status 2 means that the arguments were rejected, so nothing has run.
-        (!good && !words.contains("ended with exit status: 2;")).then(|| (seed, complaint(&words)))
-    });
-    BugReport { fault, by }
+    search(fault, |seed| soak::seed_with_status(program, seed, &extra))
+}
+
+/// Runs seeds until one violates an invariant.
+fn search(fault: Fault, mut run_seed: impl FnMut(u64) -> (Option<ExitStatus>, String)) -> BugReport {
+    let mut report = BugReport { fault, by: None, other_failures: Vec::new() };
+    for seed in 1..=fault.budget {
+        let (status, output) = run_seed(seed);
+        if status.is_some_and(failure_cause::is_violation) {
+            report.by = Some((seed, summary(&output)));
+            break;
+        }
+        if !status.is_some_and(|status| status.success()) {
+            report.other_failures.push((seed, summary(&output)));
+        }
+    }
+    report
 }
 
 /// Looks for every one of `faults`, `parallel` at a time, and tells of each as it is found; in their order at the end.
@@ -233,18 +251,11 @@ pub fn run(
     found.into_iter().map(|(_, caught)| caught).collect()
 }
 
-/// Bytes of a complaint in a table.
-const COMPLAINT_MAX: usize = 110;
+/// Characters of a failure's message in a table.
+const MESSAGE_CHARS_MAX: usize = 140;
 
-/// What a failed seed said, in a line: a broken promise, or where a node panicked.
-fn complaint(words: &str) -> String {
-    let broken = words.lines().find_map(|line| line.split_once(" FAILED: ").map(|(_, why)| why.to_owned()));
-    let panicked = words.lines().find_map(|line| line.split_once("first of all ").map(|(_, why)| why.to_owned()));
-    let line = broken.filter(|why| !why.contains("panicked at")).or(panicked).unwrap_or_else(|| words.to_owned());
-    // A file of a library is told without the folder that the library is in.
-    let line = match (line.split_once("panicked at "), line.split_once("/src/index.crates.io-")) {
-        (Some(_), Some((_, file))) => format!("panic at {}", file.split_once('/').map_or(file, |(_, file)| file)),
-        _ => line,
-    };
-    line.chars().take(COMPLAINT_MAX).collect()
+/// One line about a failed run: its cause, or how its process ended if it reported none.
+fn summary(output: &str) -> String {
+    let cause = output.lines().find_map(|line| line.split_once(" FAILED: ").map(|(_, cause)| cause));
+    cause.or(output.lines().last()).unwrap_or_default().chars().take(MESSAGE_CHARS_MAX).collect()
 }

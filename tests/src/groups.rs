@@ -35,6 +35,7 @@ use self::operator::Operator;
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
 use crate::environment::{FaultyJournal, FaultySnapshots};
+use crate::failure_cause::Cause;
 use crate::faults::{FaultyTransport, Storm, Victim, Wire};
 use crate::mix::{InjectedFaults, Mix};
 use crate::report::{Failure, Plan, Report, Run};
@@ -528,15 +529,15 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
 
         let done = match crate::report::step(&mut sim) {
             Ok(done) => done,
-            Err(words) => break Err(words),
+            Err(cause) => break Err(cause),
         };
-        if let Some(words) = world.shared.lock().run.violations.first() {
-            break Err(words.clone());
+        if let Some(cause) = world.shared.lock().run.failure.take() {
+            break Err(cause);
         }
 
         if done && calm_since.is_some() && !storm.any_down() {
             match settled(&world) {
-                Some(tallies) if again => break verify(&world, tallies),
+                Some(tallies) if again => break verify(&world, tallies).map_err(Cause::Invariant),
                 // Before the last word everything has to work again.
                 Some(_) => {
                     again = true;
@@ -552,7 +553,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             }
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
-            break Err(format!("not healed {HEALING_MAX:?} after the storm, clients done: {done}"));
+            break Err(Cause::Invariant(format!("not healed {HEALING_MAX:?} after the storm, clients done: {done}")));
         }
     };
 
@@ -569,7 +570,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         checked: shared.run.checked,
         steps: steps.counts(),
     };
-    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|cause| Failure::new(seed, cause, storm.story.clone()))
 }
 
 fn verify(world: &World, tallies: BTreeMap<u32, Tally>) -> Result<(), String> {

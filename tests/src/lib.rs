@@ -8,6 +8,7 @@ pub mod cluster_bugs;
 pub mod corrupting_store;
 pub mod crash;
 pub mod environment;
+pub mod failure_cause;
 pub mod faults;
 pub mod final_checks;
 pub mod groups;

@@ -184,7 +184,7 @@ fn main() -> ExitCode {
                 }
                 Err(failure) => {
                     println!("{failure}");
-                    ExitCode::FAILURE
+                    ExitCode::from(failure.cause.exit_code())
                 }
             }
         }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
-
-use parking_lot::Mutex;
 
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::CrashPoint;
+use crate::failure_cause::{Cause, Panic};
 use crate::mix::InjectedFaults;
 use crate::virtual_time;
 
@@ -37,8 +37,8 @@ pub struct Run {
     trace: DefaultHasher,
     /// Acknowledged records and reads that were checked.
     pub checked: u64,
-    /// Broken promises.
-    pub violations: Vec<String>,
+    /// The first failure, which ends the run.
+    pub failure: Option<Cause>,
 }
 
 impl Run {
@@ -50,8 +50,13 @@ impl Run {
 
     /// A promise was broken.
     pub fn violated(&mut self, what: String) {
-        tracing::error!("{what}");
-        self.violations.push(what);
+        self.fail(Cause::Invariant(what));
+    }
+
+    /// Ends the run after the current step, unless an earlier failure does.
+    pub fn fail(&mut self, cause: Cause) {
+        tracing::error!("{cause}");
+        self.failure.get_or_insert(cause);
     }
 
     /// The hash of everything heard, in order.
@@ -100,10 +105,18 @@ impl fmt::Display for Report {
 pub struct Failure {
     /// Names the run.
     pub seed: u64,
-    /// What was broken.
-    pub words: String,
+    /// Why it failed.
+    pub cause: Cause,
     /// What was done to the cluster, with the virtual time.
     pub story: Vec<(Duration, String)>,
+}
+
+impl Failure {
+    /// A failed run. The first panic of the process overrides `cause`: nodes catch some panics, and a check that fails
+    /// afterwards may only have noticed that crash.
+    pub fn new(seed: u64, cause: Cause, story: Vec<(Duration, String)>) -> Self {
+        Self { seed, cause: FIRST_PANIC.get().map_or(cause, Panic::cause), story }
+    }
 }
 
 impl fmt::Display for Failure {
@@ -111,7 +124,7 @@ impl fmt::Display for Failure {
         for (at, what) in &self.story {
             writeln!(f, "{:10.3} {what}", at.as_secs_f64())?;
         }
-        write!(f, "seed {} FAILED: {}", self.seed, self.words)
+        write!(f, "seed {} FAILED: {}", self.seed, self.cause)
     }
 }
 
@@ -131,30 +144,30 @@ pub fn builder(seed: u64, tick: Duration, latency_max: Duration) -> turmoil::Bui
 }
 
 /// One step; whether all clients are done. A panic inside a node is a failure of the run.
-pub fn step(sim: &mut turmoil::Sim<'_>) -> Result<bool, String> {
+pub fn step(sim: &mut turmoil::Sim<'_>) -> Result<bool, Cause> {
     virtual_time::set(Some(sim.elapsed()));
     let stepped = catch_unwind(AssertUnwindSafe(|| sim.step()));
     virtual_time::set(None);
     match stepped {
         Ok(Ok(done)) => Ok(done),
-        Ok(Err(error)) => Err(format!("a host ended: {error}")),
-        // The runtime's own panic says only that a task panicked; the first one says why.
-        Err(_) => Err(format!("a node panicked: {}", PANICS.lock().first().cloned().unwrap_or_default())),
+        Ok(Err(error)) => Err(Cause::Crash(format!("a host ended: {error}"))),
+        // The runtime's own panic says only that a task panicked. `Failure::new` looks up the original one.
+        Err(_) => Err(Cause::Crash("a node panicked".to_owned())),
     }
 }
 
-/// What panicked in this process, in order.
-static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// The first panic of this process.
+static FIRST_PANIC: OnceLock<Panic> = OnceLock::new();
 
-/// From now on panics are remembered for the report; only the first one is printed, for a process that cannot report.
+/// Keeps the first panic for the report and prints it, in case the process cannot report. Later panics are silent.
 pub fn remember_panics() {
     std::panic::set_hook(Box::new(|panic| {
-        let mut panics = PANICS.lock();
-        let words = panic.to_string().replace('\n', " ");
-        if panics.is_empty() {
-            eprintln!("first of all {words}");
-        }
-        panics.push(words);
+        FIRST_PANIC.get_or_init(|| {
+            eprintln!("first of all {}", panic.to_string().replace('\n', " "));
+            let (file, line, column) = panic.location().map_or(("", 0, 0), |at| (at.file(), at.line(), at.column()));
+            let message = panic.payload_as_str().unwrap_or_default().replace('\n', " ");
+            Panic { file: file.to_owned(), line, column, message }
+        });
     }));
 }
 

@@ -25,6 +25,7 @@ use crate::account_transfers::{self, TransferProgress};
 use crate::cluster::{Machine, Settings};
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
+use crate::failure_cause::Cause;
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::verify;
 use crate::imported_customers;
@@ -121,6 +122,7 @@ fn documents(world: &World) -> Vec<proto::Document> {
 /// Applies the documents, however often it takes.
 pub(crate) async fn set_up(world: World) -> turmoil::Result {
     let client = world.client(1);
+    let fail = |message: String| world.shared.lock().run.fail(Cause::SetUp(message));
     loop {
         let done = async {
             client.apply("documents", documents(&world)).await?;
@@ -129,13 +131,13 @@ pub(crate) async fn set_up(world: World) -> turmoil::Result {
         match done.await {
             Ok(job) if job.state == "done" => break,
             Ok(job) if job.state == "refused" => {
-                world.violated(format!("the documents are refused: {:?}", job.steps));
+                fail(format!("the documents are refused: {:?}", job.steps));
                 return Ok(());
             }
             Ok(_) => (),
             Err(error) if error.retryable() => world.heard(&format!("not applied yet: {error}")),
             Err(error) => {
-                world.violated(format!("the documents cannot be applied: {error}"));
+                fail(format!("the documents cannot be applied: {error}"));
                 return Ok(());
             }
         }
@@ -374,13 +376,13 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         // The first violation ends the run.
         let done = match report::step(&mut sim) {
             Ok(done) => done,
-            Err(words) => break Err(words),
+            Err(cause) => break Err(cause),
         };
         for machine in &world.machines {
             world.check(machine.equal());
         }
-        if let Some(words) = world.shared.lock().run.violations.first() {
-            break Err(words.clone());
+        if let Some(cause) = world.shared.lock().run.failure.take() {
+            break Err(cause);
         }
 
         if done && calm_since.is_some() && !storm.any_down() {
@@ -396,7 +398,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
                 let (node, status) = (context.node, context.meta.group().status());
                 tracing::info!(node, ?status, map = ?context.meta.state(), "what a node knows of the cluster");
             }
-            break Err(format!("not healed {HEALING_MAX:?} after the storm; {missing} records without a verdict"));
+            let message = format!("not healed {HEALING_MAX:?} after the storm; {missing} records without a verdict");
+            break Err(Cause::Invariant(message));
         }
     };
 
@@ -409,5 +412,5 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     tracing::info!(refused = ?shared.oracle.refused(), "refused");
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected, checked, steps: steps.counts() };
-    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|cause| Failure::new(seed, cause, storm.story.clone()))
 }

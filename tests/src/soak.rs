@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -89,6 +89,12 @@ impl fmt::Display for SoakResult {
 
 /// Runs one seed in a fresh process; its last words and whether it kept every promise.
 pub fn seed(program: &Path, seed: u64, extra: &[String]) -> (bool, String) {
+    let (status, words) = seed_with_status(program, seed, extra);
+    (status.is_some_and(|status| status.success()), words)
+}
+
+/// Runs one seed in a fresh process. Returns its exit status, unless it did not start, and its output.
+pub fn seed_with_status(program: &Path, seed: u64, extra: &[String]) -> (Option<ExitStatus>, String) {
     let mut command = Command::new(program);
     command.arg("seed").arg(seed.to_string()).args(extra).stdin(Stdio::null());
     match command.output() {
@@ -101,9 +107,9 @@ pub fn seed(program: &Path, seed: u64, extra: &[String]) -> (bool, String) {
                 let again = format!("{} seed {seed} {}", program.display(), extra.join(" "));
                 words.push_str(&format!("\nseed {seed} ended with {}; again: {again}", output.status));
             }
-            (output.status.success(), words)
+            (Some(output.status), words)
         }
-        Err(error) => (false, format!("seed {seed} did not start: {error}")),
+        Err(error) => (None, format!("seed {seed} did not start: {error}")),
     }
 }
 

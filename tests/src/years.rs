@@ -19,6 +19,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use crate::cluster::{Machine, Settings};
 use crate::crash::Steps;
+use crate::failure_cause::Cause;
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::{millionths, verify_replicas};
 use crate::invoice_numbers;
@@ -231,13 +232,13 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         }
         let done = match report::step(&mut sim) {
             Ok(done) => done,
-            Err(words) => break Err(words),
+            Err(cause) => break Err(cause),
         };
         for machine in &world.machines {
             world.check(machine.equal());
         }
-        if let Some(words) = world.shared.lock().run.violations.first() {
-            break Err(words.clone());
+        if let Some(cause) = world.shared.lock().run.failure.take() {
+            break Err(cause);
         }
         if done && calm_since.is_some() && !storm.any_down() {
             if is_judged {
@@ -247,7 +248,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             sim.client("checks", verify(world.clone(), used.clone()));
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
-            break Err(format!("not healed {HEALING_MAX:?} after the storm"));
+            break Err(Cause::Invariant(format!("not healed {HEALING_MAX:?} after the storm")));
         }
     };
     let simulated = sim.elapsed();
@@ -256,5 +257,5 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let shared = world.shared.lock();
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected: storm.injected(), checked, steps: BTreeMap::new() };
-    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|cause| Failure::new(seed, cause, storm.story.clone()))
 }

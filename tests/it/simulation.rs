@@ -2,9 +2,11 @@
 //! any call to its disks, and bugs put in on purpose that the runs must find. Each run has a process of its own.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::path::Path;
 
-use reckoner_tests::cluster_bugs::{self, FAULTS, Fault};
+use reckoner_tests::cluster_bugs::{self, FAULTS};
+use reckoner_tests::recorded_seeds::RECORD_COMMAND;
 use reckoner_tests::soak;
 
 fn program() -> &'static Path {
@@ -23,13 +25,6 @@ fn check_good(seeds: std::ops::Range<u64>, words: &str) {
     println!("{soaked}");
     assert!(soaked.failures.is_empty(), "{soaked}");
     assert!(soaked.faults > soaked.seeds && soaked.checked > soaked.seeds, "too little happened: {soaked}");
-}
-
-/// Injected bugs must be found within their budgets of seeds.
-fn check_found(faults: &[Fault]) {
-    for caught in cluster_bugs::run(program(), faults, PARALLEL, None, |caught| println!("{caught}")) {
-        assert!(caught.by.is_some(), "{caught}");
-    }
 }
 
 /// One crash point of every step that the run takes.
@@ -100,11 +95,16 @@ fn a_node_may_end_at_any_call_to_its_disks() {
     check_crash_points("nodes");
 }
 
-/// Faults that take more seeds are looked for by soaks.
-const BUDGET_MAX: u64 = 20;
-
 #[test]
 fn injected_bugs_are_found() {
-    let faults: Vec<Fault> = FAULTS.iter().filter(|fault| fault.budget <= BUDGET_MAX).copied().collect();
-    check_found(&faults);
+    let reports = cluster_bugs::run(program(), FAULTS, PARALLEL, None, |report| {
+        println!("{report}");
+        if let Some(seed) = report.new_seed() {
+            // The test harness hides the output of the print macros when a test passes.
+            let line = format!("NEW SEED {} {seed}: record it with `{RECORD_COMMAND}`\n", report.fault.name());
+            std::io::stderr().write_all(line.as_bytes()).expect("stderr is writable");
+        }
+    });
+    let missed: Vec<String> = reports.iter().filter(|report| report.by.is_none()).map(ToString::to_string).collect();
+    assert!(missed.is_empty(), "{}", missed.join("\n"));
 }

@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 
+use crate::recorded_seeds::RecordedSeeds;
 use crate::{failure_cause, soak};
 
 /// A bug put in on purpose, chosen when a run starts.
@@ -105,7 +106,7 @@ pub enum Layer {
     Years,
 }
 
-/// A injected bug with the simulation that has to find it.
+/// An injected bug with the simulation that has to find it.
 #[derive(Debug, Clone, Copy)]
 pub struct Fault {
     /// The bug.
@@ -114,6 +115,13 @@ pub struct Fault {
     pub layer: Layer,
     /// Seeds, from 1 on, within which it must be found: about three times what it took when this was written, or more.
     pub budget: u64,
+}
+
+impl Fault {
+    /// The bug and the layer, as in the file of recorded seeds.
+    pub fn name(&self) -> String {
+        format!("{} {}", word(self.bug), word(self.layer))
+    }
 }
 
 const fn fault(bug: ClusterBug, layer: Layer, budget: u64) -> Fault {
@@ -173,10 +181,33 @@ pub fn word(value: impl ValueEnum) -> String {
 pub struct BugReport {
     /// What was put in.
     pub fault: Fault,
+    /// The seed that found it last time, which was tried first.
+    pub recorded: Option<u64>,
     /// The seed that violated an invariant, and the violation. `None` if no seed within the budget did.
     pub by: Option<(u64, String)>,
     /// Seeds that failed without violating an invariant, and how. They do not count.
     pub other_failures: Vec<(u64, String)>,
+}
+
+impl BugReport {
+    /// The seed that found the bug, if it is not the recorded one.
+    pub fn new_seed(&self) -> Option<u64> {
+        self.by.as_ref().map(|(seed, _)| *seed).filter(|seed| Some(*seed) != self.recorded)
+    }
+
+    /// Records the seed that found the bug, and drops the seeds of faults that no longer exist.
+    ///
+    /// # Errors
+    /// The file of recorded seeds cannot be read or written.
+    pub fn record(&self) -> anyhow::Result<()> {
+        // Searches run in parallel, and each rewrites the whole file.
+        static FILE_LOCK: Mutex<()> = Mutex::new(());
+        let _guard = FILE_LOCK.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut seeds = RecordedSeeds::load()?;
+        seeds.0.extend(self.new_seed().map(|seed| (self.fault.name(), seed)));
+        seeds.0.retain(|name, _| FAULTS.iter().any(|fault| fault.name() == *name));
+        Ok(seeds.save()?)
+    }
 }
 
 impl fmt::Display for BugReport {
@@ -187,6 +218,9 @@ impl fmt::Display for BugReport {
             None => ("-".to_owned(), "NOT FOUND: the simulation has become blind"),
         };
         write!(f, "{:<22} | {:<6} | {budget:>6} | {seed:>4} | {check}", word(bug), word(layer))?;
+        if let Some(seed) = self.new_seed() {
+            write!(f, "\n    NEW SEED: record \"{} {seed}\"", self.fault.name())?;
+        }
         for (seed, failure) in &self.other_failures {
             write!(f, "\n    seed {seed} does not count: {failure}")?;
         }
@@ -199,16 +233,20 @@ pub fn header() -> String {
     format!("{:<22} | {:<6} | {:>6} | {:>4} | found by", "fault", "layer", "budget", "seed")
 }
 
-/// Looks for one fault within its budget.
-pub fn find(program: &Path, fault: Fault) -> BugReport {
+/// Looks for one fault with its recorded seed, then within its budget.
+pub fn find(program: &Path, fault: Fault, recorded: Option<u64>) -> BugReport {
     let extra = ["--layer", &word(fault.layer), "--bug", &word(fault.bug)].map(str::to_owned);
-    search(fault, |seed| soak::seed_with_status(program, seed, &extra))
+    search(fault, recorded, |seed| soak::seed_with_status(program, seed, &extra))
 }
 
 /// Runs seeds until one violates an invariant.
-fn search(fault: Fault, mut run_seed: impl FnMut(u64) -> (Option<ExitStatus>, String)) -> BugReport {
-    let mut report = BugReport { fault, by: None, other_failures: Vec::new() };
-    for seed in 1..=fault.budget {
+fn search(
+    fault: Fault,
+    recorded: Option<u64>,
+    mut run_seed: impl FnMut(u64) -> (Option<ExitStatus>, String),
+) -> BugReport {
+    let mut report = BugReport { fault, recorded, by: None, other_failures: Vec::new() };
+    for seed in recorded.into_iter().chain((1..=fault.budget).filter(|seed| Some(*seed) != recorded)) {
         let (status, output) = run_seed(seed);
         if status.is_some_and(failure_cause::is_violation) {
             report.by = Some((seed, summary(&output)));
@@ -230,6 +268,8 @@ pub fn run(
     until: Option<Instant>,
     tell: impl Fn(&BugReport) + Sync,
 ) -> Vec<BugReport> {
+    // Recorded seeds only save time, so a program that runs without its sources can do without them.
+    let seeds = RecordedSeeds::load().inspect_err(|error| eprintln!("{error:#}")).unwrap_or_default();
     let next = AtomicUsize::new(0);
     let found: Mutex<Vec<(usize, BugReport)>> = Mutex::default();
     std::thread::scope(|scope| {
@@ -239,7 +279,7 @@ pub fn run(
                     let at = next.fetch_add(1, Ordering::Relaxed);
                     let is_over = until.is_some_and(|until| Instant::now() >= until);
                     let Some(fault) = faults.get(at).filter(|_| !is_over) else { break };
-                    let caught = find(program, *fault);
+                    let caught = find(program, *fault, seeds.0.get(&fault.name()).copied());
                     tell(&caught);
                     found.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).push((at, caught));
                 }
@@ -258,4 +298,53 @@ const MESSAGE_CHARS_MAX: usize = 140;
 fn summary(output: &str) -> String {
     let cause = output.lines().find_map(|line| line.split_once(" FAILED: ").map(|(_, cause)| cause));
     cause.or(output.lines().last()).unwrap_or_default().chars().take(MESSAGE_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+    use crate::failure_cause::INVARIANT_EXIT_CODE;
+
+    const VIOLATION: i32 = INVARIANT_EXIT_CODE as i32;
+
+    /// Searches seeds 1 to 4, which end with these exit codes. Also returns the seeds that ran, in order.
+    fn search_codes(recorded: Option<u64>, codes: [i32; 4]) -> (BugReport, Vec<u64>) {
+        let mut tried = Vec::new();
+        let report = search(fault(ClusterBug::LostVote, Layer::Groups, 4), recorded, |seed| {
+            tried.push(seed);
+            (Some(ExitStatus::from_raw(codes[seed as usize - 1] << 8)), format!("seed {seed} FAILED: why"))
+        });
+        (report, tried)
+    }
+
+    #[test]
+    fn the_recorded_seed_is_tried_first() {
+        let (report, tried) = search_codes(Some(3), [VIOLATION; 4]);
+        assert_eq!((report.new_seed(), tried), (None, vec![3]));
+        assert_eq!(report.by, Some((3, "why".to_owned())));
+    }
+
+    #[test]
+    fn the_search_goes_on_after_a_crash_and_names_the_seed_to_record() {
+        let (report, tried) = search_codes(Some(2), [0, 101, VIOLATION, VIOLATION]);
+        assert_eq!((report.new_seed(), tried), (Some(3), vec![2, 1, 3]));
+        assert!(report.to_string().contains("record \"lost-vote groups 3\""), "{report}");
+    }
+
+    #[test]
+    fn crashes_alone_find_nothing() {
+        let (report, _) = search_codes(None, [1, 2, 101, 0]);
+        assert_eq!((report.by, report.other_failures.len()), (None, 3));
+    }
+
+    #[test]
+    fn every_bug_is_injected_and_has_a_recorded_seed() {
+        assert!(ClusterBug::value_variants().iter().all(|bug| FAULTS.iter().any(|fault| fault.bug == *bug)));
+        let recorded: BTreeSet<String> = RecordedSeeds::load().unwrap().0.into_keys().collect();
+        let names: BTreeSet<String> = FAULTS.iter().map(Fault::name).collect();
+        assert_eq!(recorded, names, "run {}", crate::recorded_seeds::RECORD_COMMAND);
+    }
 }

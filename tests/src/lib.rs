@@ -25,6 +25,7 @@ pub mod outside_caller;
 pub mod processes;
 pub mod producers;
 pub mod push;
+pub mod recorded_seeds;
 pub mod replicas;
 pub mod report;
 pub mod roots;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
@@ -72,6 +73,9 @@ enum Verb {
         /// Faults at a time.
         #[arg(long, default_value_t = 2)]
         parallel: usize,
+        /// Write the seeds that found the faults to tests/recorded_seeds.txt, so that later runs try them first.
+        #[arg(long)]
+        record: bool,
     },
     /// Runs for as long as told: injected faults, crash points, then seeds; each run in a process of its own.
     Soak(Soak),
@@ -190,12 +194,20 @@ fn main() -> ExitCode {
         }
 
         // These verbs run many seeds in child processes.
-        Verb::InjectedCluster { faults, parallel } => with_program(|program| {
+        Verb::InjectedCluster { faults, parallel, record } => with_program(|program| {
             let wanted = |fault: &&cluster_bugs::Fault| faults.is_empty() || faults.contains(&fault.bug);
             let wanted: Vec<cluster_bugs::Fault> = cluster_bugs::FAULTS.iter().filter(wanted).copied().collect();
             println!("{}", cluster_bugs::header());
-            let caught = cluster_bugs::run(program, &wanted, parallel, None, |caught| println!("{caught}"));
-            Ok(caught.iter().all(|caught| caught.by.is_some()))
+            let is_unsaved = AtomicBool::new(false);
+            let caught = cluster_bugs::run(program, &wanted, parallel, None, |caught| {
+                println!("{caught}");
+                // Each seed is saved at once, so an interrupted search keeps its results.
+                if record && let Err(error) = caught.record() {
+                    eprintln!("{error:#}");
+                    is_unsaved.store(true, Ordering::Relaxed);
+                }
+            });
+            Ok(caught.iter().all(|caught| caught.by.is_some()) && !is_unsaved.into_inner())
         }),
         Verb::Soak(soak) => with_program(|program| soak_command::run(program, &soak)),
     }

@@ -1,13 +1,57 @@
-//! The quick part of `tests/doors` against this build: HTTP, tokens, TLS and the audit log, as others meet them.
+//! Runs every check of `tests/doors` against this build: HTTP, tokens, TLS, the audit log and the Python package.
+//!
+//! Each test starts its own cluster, so the tests can run side by side.
 
+use std::io::Write as _;
 use std::process::Command;
 
+/// The check that sends generated requests to the operations of the OpenAPI description.
+const FUZZING: &[&str] = &["c07_"];
+
+/// Random requests for each operation, besides the boundary cases. The script's default of 200 suits a release build.
+const EXAMPLES: &str = "25";
+
+/// The check that creates 50,000 accounts, which would slow down other checks on its cluster.
+const PAGING: &[&str] = &["c10_"];
+
+/// Checks that spend most of their time waiting for nodes to stop, start or notice a fault.
+const FAULTS: &[&str] = &["c15_", "c16_", "c22_", "c28_", "c29_", "cut_off"];
+
+fn run(flags: &[&str], checks: &[&str]) {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/doors");
+    let mut command = Command::new("python3");
+    command.arg(script).args(flags).arg(env!("CARGO_BIN_EXE_reckoner")).args(checks);
+    if std::env::var_os("EXAMPLES").is_none() {
+        command.env("EXAMPLES", EXAMPLES);
+    }
+    let output = command.output().expect("python3 is installed");
+    let report = String::from_utf8_lossy(&output.stdout);
+
+    // The test harness hides the output of the print macros when a test passes.
+    for line in report.lines().filter(|line| line.starts_with("SKIPPED ")) {
+        std::io::stderr().write_all(format!("{line}\n").as_bytes()).expect("stderr is writable");
+    }
+    assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
+    print!("{report}");
+}
+
+#[test]
+fn generated_requests_get_documented_responses() {
+    run(&[], FUZZING);
+}
+
+#[test]
+fn pages_of_a_large_customer_hold_each_row_once() {
+    run(&[], PAGING);
+}
+
+#[test]
+fn the_api_withstands_node_and_network_faults() {
+    run(&[], FAULTS);
+}
+
+/// Runs all other checks, so a new check needs no entry in this file.
 #[test]
 fn the_doors_let_in_who_may_come_in() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/doors");
-    let Ok(output) = Command::new("python3").args([script, "--quick", env!("CARGO_BIN_EXE_reckoner")]).output() else {
-        return eprintln!("skipped: there is no python3");
-    };
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
+    run(&["--except"], &[FUZZING, PAGING, FAULTS].concat());
 }

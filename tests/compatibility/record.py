@@ -18,10 +18,11 @@ from typing import Any
 
 import interfaces
 import required_data
+import rust_programs
 import scenario
 from harness import RELEASES, Installation
 
-FILE_NAMES = {"stored": "stored.tar.xz", "interfaces": interfaces.FILE_NAME}
+FILE_NAMES = {"stored": "stored.tar.xz", "interfaces": interfaces.FILE_NAME, "programs": rust_programs.FILE_NAME}
 
 
 def save_bills(installation: Installation) -> None:
@@ -104,6 +105,8 @@ def main() -> None:
             result = Path(temporary, FILE_NAMES[part])
             if part == "stored":
                 record_data(arguments.binary, Path(temporary), result)
+            elif part == "programs":
+                rust_programs.record(arguments.source, result)
             else:
                 record_interfaces(arguments.source, arguments.binary, arguments.rustdoc, result)
             target.mkdir(exist_ok=True)

@@ -1,7 +1,7 @@
 """Type-checks the Rust programs of every release, unchanged, against the crates of this checkout.
 
     cargo build --workspace --all-features --bins --tests --message-format=json >target/artifacts.json
-    python3 tests/compatibility/rust_programs.py check --artifacts target/artifacts.json
+    python3 tests/compatibility/rust_programs.py --artifacts target/artifacts.json
 
 The programs are a release's tests of the client and the examples in its documentation. The tests also build replies
 and internal types, which may grow. An error that only says that such a type has grown is tolerated. Every other error
@@ -234,19 +234,8 @@ def check(release: Path, libraries: dict[str, Path]) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    commands = parser.add_subparsers(dest="command", required=True)
-    checking = commands.add_parser("check", help="type-check the programs of every release")
-    checking.add_argument("--artifacts", type=Path, required=True, help="the JSON messages of cargo build")
-    recording = commands.add_parser("record", help="store the programs of a release")
-    recording.add_argument("--source", type=Path, required=True, help="a checkout of the release's commit")
-    recording.add_argument("--release", type=Path, required=True, help="its folder in tests/releases")
+    parser.add_argument("--artifacts", type=Path, required=True, help="the JSON messages of cargo build")
     arguments = parser.parse_args()
-
-    if arguments.command == "record":
-        if (arguments.release / FILE_NAME).exists():
-            parser.error(f"{arguments.release / FILE_NAME} exists, and the fixtures of a release are never rewritten")
-        record(arguments.source, arguments.release / FILE_NAME)
-        return 0
     libraries = built_libraries(arguments.artifacts, ROOT / "Cargo.lock")
     results = [check(archive.parent, libraries) for archive in sorted(RELEASES.glob(f"*/{FILE_NAME}"))]
     if not results:

@@ -38,6 +38,7 @@ class Db8d293(unittest.TestCase):
         with tarfile.open(RELEASES / "db8d293/db8d293.tar.xz") as tar:
             tar.extractall(self.folder, filter="data")
         self.reckoner = self.enterContext(Installation(BINARY, self.folder))
+        self.reckoner.set_clock("2026-12-15T12:00:00")
 
     def files(self):
         paths = [path for name in ["data", "backup"] for path in (self.folder / name).rglob("*")]

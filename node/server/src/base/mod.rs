@@ -11,12 +11,14 @@ pub mod disk;
 pub mod draws;
 pub mod error;
 pub mod fatal_error;
-pub(crate) mod internal;
+#[doc(hidden)]
+pub mod internal;
 pub mod logging;
 pub mod mail_link;
 pub mod memory;
 pub mod net;
-pub(crate) mod process;
+#[doc(hidden)]
+pub mod process;
 pub mod refused_records;
 pub mod tls;
 pub mod workers;

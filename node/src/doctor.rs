@@ -12,9 +12,6 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::{Error, NO_CLUSTER};
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
-use serde::Serialize;
-use tonic_types::StatusExt as _;
-
 use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::base::config::{Config, Flags};
 use reckoner_server::base::datadir::DataDir;
@@ -23,6 +20,8 @@ use reckoner_server::base::internal::rpc::internal;
 use reckoner_server::base::net::CONNECTIONS_MAX;
 use reckoner_server::base::{memory, process, tls};
 use reckoner_server::peers::cluster_time::APART_MAX;
+use serde::Serialize;
+use tonic_types::StatusExt as _;
 
 /// Flushes that are timed; every acknowledgement waits for one.
 const FLUSHES: usize = 50;

@@ -89,6 +89,7 @@ fn swap_first_two(rows: &mut [u8]) {
 
 #[cfg(test)]
 mod tests {
+    use reckoner_bills::machine::Store;
     use reckoner_shard::base::id::ShardId;
     use reckoner_shard::base::time::Timestamp;
     use reckoner_shard::machine::codec::encode_commands;
@@ -97,7 +98,6 @@ mod tests {
     use reckoner_shard::placement::{SLOTS, SlotRange};
 
     use super::*;
-    use reckoner_bills::machine::Store;
 
     #[test]
     fn a_stripped_snapshot_still_restores() {

@@ -7,15 +7,15 @@ use std::io;
 use std::time::Duration;
 
 use futures::future::join_all;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::{Error, NO_CLUSTER};
+use reckoner_sdk::proto::rpc;
+use reckoner_sdk::proto::{InitReply, RoutesRequest};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Status};
 use tonic_types::StatusExt as _;
 
 use super::output::say;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::{Error, NO_CLUSTER};
-use reckoner_sdk::proto::rpc;
-use reckoner_sdk::proto::{InitReply, RoutesRequest};
 
 /// So long nodes may take that are being started right now.
 const START_PATIENCE: Duration = Duration::from_millis(1_500);

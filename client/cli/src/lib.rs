@@ -63,7 +63,6 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 use output::{Form, Out};
-
 use reckoner_files::db8d293;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::error::Error;

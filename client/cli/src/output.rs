@@ -5,12 +5,12 @@ use std::io::{IsTerminal, Write};
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde::Serialize;
-
-use super::table::{layout, wrap};
 use reckoner_files::db8d293;
 use reckoner_sdk::source::finding::Finding;
 pub use reckoner_sdk::wording::count;
+use serde::Serialize;
+
+use super::table::{layout, wrap};
 
 /// The form of data on stdout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

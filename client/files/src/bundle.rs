@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::wire::profiles::bill_profile_in;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::formats::FormatRange;
@@ -36,9 +39,6 @@ use serde_json::value::RawValue;
 
 use super::compare::Change;
 use crate::db8d293::{self, SEE_UPGRADE_PAGE};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
-use reckoner_sdk::wire::profiles::bill_profile_in;
 
 /// Versions of the file that this program reads.
 const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };

@@ -1,10 +1,10 @@
 //! Usage as CSV: which column holds which field of a record, by the file's header or by what the user says.
 
 use csv::StringRecord;
+use reckoner_sdk::record_text::RecordTexts;
 
 use super::table::cells::{cell, check_intact, may_be_damaged};
 use super::table::headings::{FieldNames, listed};
-use reckoner_sdk::record_text::RecordTexts;
 
 /// The fields of a record that have a column of their own.
 pub const FIELDS: [&str; 11] =

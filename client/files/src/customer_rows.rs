@@ -5,6 +5,10 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
 use clap::Args;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::CreateCustomerRequest;
+use reckoner_sdk::record_text::Value;
+use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use serde_json::value::RawValue;
 
 use super::columns::ColumnName;
@@ -16,10 +20,6 @@ use super::table::numbers::{DecimalMark, read_number};
 use super::table::options::TableOptions;
 use super::table::reader::{ExpectedHeader, RowFault, TableReader};
 use super::table::times::TimeReader;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::CreateCustomerRequest;
-use reckoner_sdk::record_text::Value;
-use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 
 /// The columns of a customer import.
 const COLUMNS: [&str; 17] = [

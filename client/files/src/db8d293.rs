@@ -256,11 +256,11 @@ fn has_key_in_place_of(text: &[u8], old: &str, current: &str) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use reckoner_sdk::source::finding::Source;
     use serde_json::json;
 
     use super::*;
     use crate::documents::read_source;
-    use reckoner_sdk::source::finding::Source;
 
     #[test]
     fn old_commands_and_flags_become_current_ones() {

@@ -6,6 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use reckoner_sdk::error::Error;
+pub use reckoner_sdk::source::document::{Document, SourceDocument, join_plans};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::problem::{DocumentPath, Problem, Problems};
@@ -24,8 +26,6 @@ use super::tree::{Kind, Node, parse};
 use super::typed::read;
 use super::zones::{list_offsets, list_zones};
 use crate::db8d293;
-use reckoner_sdk::error::Error;
-pub use reckoner_sdk::source::document::{Document, SourceDocument, join_plans};
 
 /// A larger file is not read: its documents would not fit the one message that carries them.
 const FILE_BYTES_MAX: u64 = 64 << 20;

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use reckoner_sdk::client::CatalogueTexts;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{self, DocumentsReply, EffectCause, EffectRow, PostedBefore};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, BadId, CatalogueName};
@@ -15,9 +18,6 @@ use reckoner_shard::pricing::document_plan::{Audience, PlanDocument};
 use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use crate::bundle::{Bundle, BundledBill, BundledTerms, Documents, FORMAT};
-pub use reckoner_sdk::client::CatalogueTexts;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{self, DocumentsReply, EffectCause, EffectRow, PostedBefore};
 
 /// The causes of a difference that are named, the largest first.
 const CAUSES_MAX: usize = 5;

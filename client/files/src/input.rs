@@ -5,10 +5,11 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use reckoner_sdk::error::Error;
+
 use super::table::decode::{document_text, table_text, xml_text};
 use super::table::options::TableOptions;
 use super::table::source::Source;
-use reckoner_sdk::error::Error;
 
 /// The path that stands for standard input.
 pub const STANDARD_INPUT: &str = "-";

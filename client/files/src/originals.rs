@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use prost::Message;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
@@ -14,7 +15,6 @@ use reckoner_shard::machine::wire;
 use serde::{Deserialize, Serialize};
 
 use super::bundle::unhex;
-use reckoner_sdk::error::Error;
 
 /// The first field of a file.
 pub const KIND: &str = "OriginalBills";

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use reckoner_sdk::proto::{Grant, Role};
 use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::base::id::CatalogueName;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::finding::{Finding, Source};
 use super::tree::{Node, parse};
 use super::typed::read;
-use reckoner_sdk::proto::{Grant, Role};
 
 pub const KIND: &str = "Partition";
 

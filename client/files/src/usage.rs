@@ -7,6 +7,9 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::{RecordTexts, RecordView};
+use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::usage::record::UsageRecord;
 
@@ -20,9 +23,6 @@ use super::table::headings::listed;
 use super::table::numbers::read_number;
 use super::table::reader::{ExpectedHeader, RowFault, TableReader, TableRow};
 use super::table::source::{Source, SourceReader};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::record_text::{RecordTexts, RecordView};
-use reckoner_sdk::text_value::MaybeText;
 
 /// The producer of records that name none. It is the same for all files, so that a record in two files counts once.
 pub const PRODUCER: &str = "usage-push";

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::directory::Member;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::record_text::BareDays;
 use reckoner_shard::base::calendar::{Calendar, UTC, ZoneOffsetDocument};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::usage::record::{RecordValues, UsageRecord};
 use tokio::time::Instant;
-
-use reckoner_sdk::client::Client;
-use reckoner_sdk::directory::Member;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
-use reckoner_sdk::record_text::BareDays;
 
 /// Customers that one call can name.
 pub const CALENDARS_MAX: usize = 10_000;

@@ -1,6 +1,8 @@
 //! Turns CloudEvents into usage records. `type` is the meter, `subject` the account and `source` the producer, so
 //! `source` and `id` together identify a record, as CloudEvents requires.
 
+use reckoner_sdk::batch::buffer::RecordBuffer;
+use reckoner_sdk::record_text::{RecordTexts, Value};
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
@@ -9,8 +11,6 @@ use reckoner_shard::pricing::document::Aggregation;
 
 use super::cloud_events::{Event, Name};
 use super::records::{RecordBody, RecordHead, Records};
-use reckoner_sdk::batch::buffer::RecordBuffer;
-use reckoner_sdk::record_text::{RecordTexts, Value};
 
 /// The fields of `data` that are not attributes.
 const FIELDS: [&str; 6] = ["quantity", "operation", "region", "end", "amount", "corrects"];

@@ -1,11 +1,10 @@
 //! The records of a request, whatever their format.
 
+use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex};
-
-use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
 
 /// The fields of a record that can be read without its catalogue.
 pub struct RecordHead<'r> {

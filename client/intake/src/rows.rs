@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
+use reckoner_sdk::record_text::RecordView;
+use reckoner_sdk::text_value::{MaybeText, is_unique};
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -10,9 +13,6 @@ use serde_json::value::RawValue;
 
 use super::calendars::Calendars;
 use super::records::{RecordBody, RecordHead, Records};
-use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
-use reckoner_sdk::record_text::RecordView;
-use reckoner_sdk::text_value::{MaybeText, is_unique};
 
 /// A request body in JSON.
 #[derive(Default, Deserialize)]

@@ -15,6 +15,8 @@ use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto;
 use reckoner_sdk::source::finding::Source;
+use reckoner_server::local::{LocalCluster, LocalConfig};
+use reckoner_server::store::bills::BillStore as _;
 use reckoner_shard::base::id::{AccountId, ProducerId, ShardId};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
@@ -26,8 +28,6 @@ use reckoner_shard::usage::record::UsageRecord;
 use super::check;
 use super::example::{Example, FOCUS, FOCUS_EXPECTED, TOKENS};
 use super::screen::Screen;
-use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_server::store::bills::BillStore as _;
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;

@@ -8,10 +8,10 @@ use reckoner_cli::backup::report_loss;
 use reckoner_cli::output::{Out, shell_word};
 use reckoner_cli::{Exit, Globals};
 use reckoner_files::backup::check::Backup;
+use reckoner_server::base::config::LISTEN;
 
 use super::recover::{self, Report};
 use super::restore::restore;
-use reckoner_server::base::config::LISTEN;
 
 /// `node ...`
 #[derive(Subcommand, Clone, Debug)]

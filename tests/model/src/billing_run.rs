@@ -2,13 +2,12 @@
 //! earlier bills. An injected bug changes it here, as if the shard remembered or looked up something wrong, so that the
 //! product needs no switch for it. The bugs themselves are in `customer/injected_bugs.rs`.
 
+use reckoner_bills::machine::Store;
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::machine::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
-
-use reckoner_bills::machine::Store;
 
 /// The input of one billing run.
 pub struct BillingRun {

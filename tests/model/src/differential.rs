@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_bills::machine::Machine;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, Slot};
@@ -34,7 +35,6 @@ use crate::model::homes::Progress;
 use crate::model::ledger::{self, Ledger, Root, SendMode, SentRecord};
 use crate::model::record::Row;
 use crate::model::series::{Counter, Series, is_summed, list};
-use reckoner_bills::machine::Machine;
 
 /// Series numbers as the last reply of a slot gave them.
 #[derive(Default)]

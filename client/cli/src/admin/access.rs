@@ -7,11 +7,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use reckoner_shard::base::time::Timestamp;
-use serde_json::{Value, json};
-
-use crate::output::{Out, count, shell_word};
-use crate::{Exit, Globals};
 use reckoner_files::input::Input;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
@@ -19,6 +14,11 @@ use reckoner_sdk::proto::{CreateTokenRequest, Grant, NewToken, Token};
 use reckoner_sdk::trust::audit;
 use reckoner_sdk::trust::secret::Secret;
 pub use reckoner_sdk::wording::role_name;
+use reckoner_shard::base::time::Timestamp;
+use serde_json::{Value, json};
+
+use crate::output::{Out, count, shell_word};
+use crate::{Exit, Globals};
 
 /// `token ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde::Serialize;
-
-use crate::output::{Out, shell_word};
-use crate::{Exit, Globals};
 use reckoner_files::backup::check::{Backup, ImageSummary};
 use reckoner_files::backup::layout::Manifest;
 use reckoner_files::backup::take::{BackupEvent, take};
 use reckoner_sdk::error::Error;
+use serde::Serialize;
+
+use crate::output::{Out, shell_word};
+use crate::{Exit, Globals};
 
 /// Arguments of `cluster backup`.
 #[derive(Args, Clone, Debug)]

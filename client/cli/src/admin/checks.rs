@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::nodes::plain;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Between two looks at checks that are under way.
 const WATCH_INTERVAL: Duration = Duration::from_millis(200);

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -12,8 +14,6 @@ use super::shards::{self, ShardRow, ShardsCommand, shard_row, shard_table};
 use crate::migration::describe;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Replicas of a shard where there are nodes enough.
 const REPLICAS_MAX: usize = 3;

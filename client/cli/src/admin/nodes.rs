@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use serde::Serialize;
 
 use crate::connect::found;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Between two looks at what is under way.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::proto::set_layout_request::Change;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -10,10 +14,6 @@ use super::checks::{self, CheckRow, CheckShards, check_row};
 use super::nodes::{ApplyMode, plain};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
-use reckoner_sdk::proto::set_layout_request::Change;
 
 /// Between two looks at what is under way.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,11 +1,11 @@
 //! The `--accept` file: known findings, each with its amount and a reason.
 
+use reckoner_files::old_bill::layout::ChargeKind;
 use reckoner_shard::base::money::Money;
 use serde::Deserialize;
 
 use super::causes::Cause;
 use super::report::Finding;
-use reckoner_files::old_bill::layout::ChargeKind;
 
 /// Accepts the findings that have all the stated fields, as long as they add up to `amount`.
 #[derive(Debug, Deserialize)]

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_files::old_bill::layout::ChargeKind;
+use reckoner_files::old_bill::reader::NEGLIGIBLE;
 use reckoner_shard::base::money::{Money, RATE_SCALE, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use serde::{Deserialize, Serialize};
@@ -10,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::directory::Detail;
 use super::ours::OurCharge;
 use super::theirs::{RowCheck, TheirBill};
-use reckoner_files::old_bill::layout::ChargeKind;
-use reckoner_files::old_bill::reader::NEGLIGIBLE;
 
 /// The most by which the rounding of many rows may move a group that has no rates to check: 0.001.
 const GROUP_ROUNDING_MAX: i128 = power_of_ten(SCALE - 3);

@@ -3,6 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_render::invoice::issued::Invoice;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{BillForm, CustomerBills, ShowBillsRequest};
+use reckoner_sdk::task::Offload;
+use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
@@ -14,13 +21,6 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::directory::{Directory, Membership};
 use super::ours::OurBills;
-use reckoner_render::invoice::fetch::InvoiceReader;
-use reckoner_render::invoice::issued::Invoice;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{BillForm, CustomerBills, ShowBillsRequest};
-use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::body_of;
 
 const CUSTOMERS_AT_ONCE: usize = 16;
 

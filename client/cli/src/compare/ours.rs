@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_files::old_bill::layout::ChargeKind;
+use reckoner_render::export::charges::{Category, Charge, charges};
+use reckoner_render::invoice::issued::Invoice;
+use reckoner_render::invoice::summary::voided_bill;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::power_of_ten;
 use reckoner_shard::billing::bill::BillBody;
 
 use super::directory::Directory;
-use reckoner_files::old_bill::layout::ChargeKind;
-use reckoner_render::export::charges::{Category, Charge, charges};
-use reckoner_render::invoice::issued::Invoice;
-use reckoner_render::invoice::summary::voided_bill;
-use reckoner_sdk::error::Error;
 
 /// One line with the discounts on it.
 pub struct OurCharge {

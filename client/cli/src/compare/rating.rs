@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_files::documents::{Document, SourceDocument};
+use reckoner_sdk::error::Error;
 use reckoner_shard::account::document::{AccountDocument, Close, Grace, HierarchyDocument};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
@@ -15,8 +17,6 @@ use reckoner_shard::usage::record::UsageRecord;
 use super::directory::Directory;
 use super::ours::OurBills;
 use super::theirs::TheirBill;
-use reckoner_files::documents::{Document, SourceDocument};
-use reckoner_sdk::error::Error;
 
 /// The documents that govern a cycle.
 pub struct CycleDocuments<'d> {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use reckoner_files::old_bill::layout::ChargeKind;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Quantity, Rate};
 use reckoner_shard::base::wide::Rounding;
@@ -11,8 +13,6 @@ use super::causes::{Cause, Pair, PairKey, PayerBills};
 use super::directory::Directory;
 use super::ours::OurBills;
 use super::theirs::{RowCheck, RowId, TheirBill};
-use reckoner_files::old_bill::layout::ChargeKind;
-use reckoner_sdk::error::Error;
 
 /// A difference that somebody has to look at.
 #[derive(Clone, Debug, Serialize)]

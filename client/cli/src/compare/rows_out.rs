@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use reckoner_render::export::table::defused;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::Money;
 
 use super::causes::Cause;
 use super::report::{Comparison, GroupOutcome, LoneCharge};
 use super::theirs::{CheckedRow, Pass, TheirBill};
-use reckoner_render::export::table::defused;
-use reckoner_sdk::error::Error;
 
 const HEADER: [&str; 14] = [
     "file",

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use reckoner_files::old_bill::layout::{ChargeKind, Field};
+use reckoner_files::old_bill::reader::{BillFile, BillRow, NEGLIGIBLE, RowEvent};
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
 use reckoner_shard::base::time::CycleId;
@@ -9,9 +12,6 @@ use reckoner_shard::base::wide::{Rounding, power_of_ten};
 
 use super::directory::Directory;
 use super::usage::SeriesUsage;
-use reckoner_files::old_bill::layout::{ChargeKind, Field};
-use reckoner_files::old_bill::reader::{BillFile, BillRow, NEGLIGIBLE, RowEvent};
-use reckoner_sdk::error::Error;
 
 /// Rows from which the file's decimals are first guessed. A wrong guess costs a second pass.
 const SAMPLED_ROWS: u64 = 2_000;

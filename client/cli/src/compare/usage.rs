@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_files::old_bill::layout::Field;
+use reckoner_files::old_bill::reader::BillRow;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
@@ -10,8 +12,6 @@ use reckoner_shard::pricing::document::{Aggregation, Bucket};
 use reckoner_shard::usage::record::UsageRecord;
 
 use super::directory::UsageMatch;
-use reckoner_files::old_bill::layout::Field;
-use reckoner_files::old_bill::reader::BillRow;
 
 /// The usage of one series in their rows.
 pub struct SeriesUsage {

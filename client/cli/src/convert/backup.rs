@@ -6,15 +6,15 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use prost::Message;
+use reckoner_files::backup::layout::{BackupReader, CATALOGUES, FileRow, MANIFEST, ShardRow, damaged, failed};
+use reckoner_files::db8d293::{is_manifest, translate_json_document};
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::placement::SLOTS;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Deserialize;
 
 use super::image::{Header, Slot};
-use reckoner_files::backup::layout::{BackupReader, CATALOGUES, FileRow, MANIFEST, ShardRow, damaged, failed};
-use reckoner_files::db8d293::{is_manifest, translate_json_document};
-use reckoner_sdk::error::Error;
 
 /// The format byte and the checksum before each part of an image. The file's hash makes the checksum redundant.
 const PART_PREFIX_BYTES: usize = 5;

@@ -3,6 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
+use reckoner_files::db8d293::translate_json_document;
+use reckoner_files::originals::{self, OriginalBill, Originals};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::hash::hex;
@@ -19,10 +23,6 @@ use super::backup::OldBackup;
 use super::image::{ARCHIVED, CARRIED, Cycles, LANES, Slot};
 use crate::replay::rebuild::{Rebuild, closed_by_hand};
 use crate::replay::state::{Amounts, CustomerState, Mismatch, mismatches, total_name};
-use reckoner_files::db8d293::translate_json_document;
-use reckoner_files::originals::{self, OriginalBill, Originals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
 
 pub struct OldCustomer<'a> {
     backup: &'a OldBackup,

@@ -6,10 +6,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::process::Command;
-
 use reckoner_files::backup::layout::failed;
 use reckoner_sdk::error::Error;
+use tokio::process::Command;
 
 /// A node holds a lock on this file while it runs.
 const LOCK: &str = "LOCK";

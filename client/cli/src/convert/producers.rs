@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CountedNumbers, FileMark, LoadProducersRequest};
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::placement::slot_of;
 
 use super::image::{Producer, Slot};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CountedNumbers, FileMark, LoadProducersRequest};
 
 /// A converted cluster has inherited a producer of this name. It spares other clusters a look-up for each file.
 pub const MARKER: &str = "release-db8d293";

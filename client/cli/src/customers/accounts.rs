@@ -1,6 +1,9 @@
 //! `accounts list`, `accounts show`; `accounts import` and `accounts move` have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
@@ -12,9 +15,6 @@ use crate::Exit;
 use crate::Globals;
 use crate::migration::{export, replay};
 use crate::output::{Out, shell_word};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Rows of one answer.
 const PAGE: u32 = 5_000;

@@ -1,13 +1,13 @@
 //! `accounts add`: adds one account to a customer.
 
 use clap::Args;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest};
 use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest};
 
 /// Arguments of `accounts add`.
 #[derive(Args, Clone, Debug)]

@@ -4,13 +4,6 @@ use std::io::BufRead as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use reckoner_shard::account::document::Grace;
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::refusal::Reason;
-use serde::Serialize;
-
-use crate::output::{Out, count};
-use crate::{Exit, Globals};
 use reckoner_files::customer_rows::{self, ImportOptions, Line};
 use reckoner_files::documents::{expand, load};
 use reckoner_files::standard::{self, IMPORT_ROWS_MAX};
@@ -18,6 +11,13 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CreateCustomerRequest, ImportCustomersRequest};
 use reckoner_sdk::wire::profiles::IMPORT_BYTES_MAX;
+use reckoner_shard::account::document::Grace;
+use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::refusal::Reason;
+use serde::Serialize;
+
+use crate::output::{Out, count};
+use crate::{Exit, Globals};
 
 /// Refused rows that are shown to people; `-o json` has all.
 const SHOWN_MAX: usize = 20;

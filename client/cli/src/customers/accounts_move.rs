@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::time::Timestamp;
@@ -12,8 +14,6 @@ use serde::Serialize;
 use super::documents::wait;
 use crate::output::{Out, shell_word};
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Arguments of `accounts move`.
 #[derive(Args, Clone, Debug)]

@@ -1,6 +1,8 @@
 //! `catalogue list` and `catalogue show`; `catalogue import` has a file of its own.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -10,8 +12,6 @@ use super::import;
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, shell_word};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// `catalogue ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -3,6 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_files::documents::{Document, SourceDocument, check};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::source::finding::Finding;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::problem::{Problem, Severity};
@@ -13,10 +17,6 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::WaveState;
 
 use crate::output::Out;
-use reckoner_files::documents::{Document, SourceDocument, check};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Finding;
 
 /// Joins plans and catalogues with what the cluster has of them, and shows what is found beside the `told` findings.
 pub(crate) async fn complete(

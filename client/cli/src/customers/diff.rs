@@ -2,6 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_files::compare::{Change, changes};
+use reckoner_files::documents::{Document, Folder, SourceDocument, expand, read_folder};
+use reckoner_files::effect::with_grants;
+use reckoner_files::partition;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::excerpt::nobody_to_change;
 use reckoner_shard::account::tree::Hierarchy;
@@ -16,13 +23,6 @@ use super::documents::Files;
 use super::partition_drift::{Drift, drop_superseded};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_files::compare::{Change, changes};
-use reckoner_files::documents::{Document, Folder, SourceDocument, expand, read_folder};
-use reckoner_files::effect::with_grants;
-use reckoner_files::partition;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// What `diff -o json` prints.
 #[derive(Serialize)]

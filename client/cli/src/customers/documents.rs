@@ -4,13 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use serde::Serialize;
-use tokio::time::Instant;
-
-use super::counterparts;
-use crate::Exit;
-use crate::Globals;
-use crate::output::{Out, count, shell_word};
 use reckoner_files::documents::{
     Document, Folder, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_folder, stray_contracts,
 };
@@ -19,6 +12,13 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_sdk::source::finding::{Finding, FindingRow};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::counterparts;
+use crate::Exit;
+use crate::Globals;
+use crate::output::{Out, count, shell_word};
 
 /// How long one question for a job's progress may wait at the server.
 const JOB_WAIT: Duration = Duration::from_secs(1);

@@ -1,14 +1,14 @@
 //! `customers credit`, `coupon`, `top-up` and `auto-top-up`.
 
 use clap::{Args, Subcommand};
-use serde_json::json;
-
-use crate::output::Out;
-use crate::{Exit, Globals};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
 };
+use serde_json::json;
+
+use crate::output::Out;
+use crate::{Exit, Globals};
 
 /// The verbs of `customers` that change a customer's grants.
 #[derive(Subcommand, Clone, Debug)]

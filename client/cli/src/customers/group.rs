@@ -1,11 +1,11 @@
 //! The `customers` command group.
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
 
 use super::{accounts_import, accounts_move, grants, offboarding, profiles};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
 
 /// `customers ...`
 #[derive(Subcommand, Clone, Debug)]

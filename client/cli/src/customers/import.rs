@@ -4,6 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
+use reckoner_files::documents::{Document, expand, load, read_source};
+use reckoner_files::import::build::{ImportOptions, ImportedCatalogue, build};
+use reckoner_files::import::item::{Note, Origin, Pick, Treatment};
+use reckoner_files::import::{aws, azure, bill, litellm, oci};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::source::finding::Source;
 use reckoner_shard::base::id::{CatalogueName, Currency};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -12,12 +18,6 @@ use serde::Serialize;
 use super::documents::{ApplyReport, submit};
 use crate::output::{Out, shell_word};
 use crate::{Exit, Globals};
-use reckoner_files::documents::{Document, expand, load, read_source};
-use reckoner_files::import::build::{ImportOptions, ImportedCatalogue, build};
-use reckoner_files::import::item::{Note, Origin, Pick, Treatment};
-use reckoner_files::import::{aws, azure, bill, litellm, oci};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Source;
 
 /// Notes that are shown to people; all of them are in the JSON.
 const NOTES_SHOWN: usize = 50;

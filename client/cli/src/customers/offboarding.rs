@@ -1,14 +1,14 @@
 //! `customers end`, `delete` and `erase`.
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 
 use crate::invoicing::summary::{show_summaries, summary};
 use crate::output::{Out, count};
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// The `customers` commands for a customer who leaves.
 #[derive(Subcommand, Clone, Debug)]

@@ -6,6 +6,12 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_files::documents::{Folder, SourceDocument};
+use reckoner_files::partition::{EndpointDocument, PartitionDocument};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CreateTokenRequest, PutEndpointRequest};
+use reckoner_sdk::source::finding::Finding;
 use reckoner_shard::account::document::Close;
 use serde::Serialize;
 
@@ -16,12 +22,6 @@ use super::documents::{ApplyReport, Files, apply_documents, rank_of, read_valid,
 use super::partition_drift::{Drift, drop_superseded};
 use crate::output::{Out, count, shell_word};
 use crate::{Exit, Globals, connect};
-use reckoner_files::documents::{Folder, SourceDocument};
-use reckoner_files::partition::{EndpointDocument, PartitionDocument};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateTokenRequest, PutEndpointRequest};
-use reckoner_sdk::source::finding::Finding;
 
 /// Arguments of `apply`.
 #[derive(Args, Clone, Debug)]

@@ -2,10 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
-use crate::admin::access::{comparable_grant, valid_grants};
-use crate::compare::cluster::unknown_accounts;
 use reckoner_files::compare::{Change, changes};
 use reckoner_files::customer_rows::{self, ImportOptions};
 use reckoner_files::documents::{Document, SourceDocument};
@@ -13,6 +9,10 @@ use reckoner_files::partition::{EndpointDocument, PartitionDocument};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Endpoint, ListEndpointsRequest};
+use serde_json::{Value, json};
+
+use crate::admin::access::{comparable_grant, valid_grants};
+use crate::compare::cluster::unknown_accounts;
 
 /// The cluster's value, if it has one, and the document's.
 pub struct Entry {

@@ -1,6 +1,11 @@
 //! `customers create`, `show`, `update` and `list`.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{
+    CreateCustomerRequest, CustomerProfile, ProfileReply, ShowProfileRequest, UpdateProfileRequest,
+};
+use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use reckoner_shard::account::document::Grace;
 use reckoner_shard::base::id::AccountId;
 use serde_json::{Value, json};
@@ -9,11 +14,6 @@ use super::accounts;
 use super::counterparts::found;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{
-    CreateCustomerRequest, CustomerProfile, ProfileReply, ShowProfileRequest, UpdateProfileRequest,
-};
-use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ProfileCommand {

@@ -1,11 +1,11 @@
 //! `schema`: the JSON Schema of a kind of document, for editors.
 
 use clap::{Args, ValueEnum};
+use reckoner_files::schema::{Kind, schema};
+use reckoner_sdk::error::Error;
 
 use crate::Exit;
 use crate::output::Out;
-use reckoner_files::schema::{Kind, schema};
-use reckoner_sdk::error::Error;
 
 /// Arguments of `schema`.
 #[derive(Args, Clone, Debug)]

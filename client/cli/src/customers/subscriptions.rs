@@ -1,15 +1,15 @@
 //! `subscriptions`: customers take plans, switch, pause and cancel them, and are told beforehand what that costs.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{SubscriptionPhase, SubscriptionReply, SubscriptionRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::contract::document::ContractDocument;
 use serde_json::{Value, json};
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{SubscriptionPhase, SubscriptionReply, SubscriptionRequest};
 
 /// The verbs of `subscriptions`.
 #[derive(Subcommand, Clone, Debug)]

@@ -4,6 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_files::bundle::{BundledBill, Documents};
+use reckoner_files::documents::{Document, SourceDocument, expand, read_files};
+use reckoner_files::effect::with_grants;
+use reckoner_files::effect::{add, by_maker, shared_as_of};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
@@ -16,13 +23,6 @@ use super::bills::BillRow;
 use super::verify::fetch;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_files::bundle::{BundledBill, Documents};
-use reckoner_files::documents::{Document, SourceDocument, expand, read_files};
-use reckoner_files::effect::with_grants;
-use reckoner_files::effect::{add, by_maker, shared_as_of};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::body_of;
 
 /// What `simulate --against -o json` prints.
 #[derive(Serialize)]

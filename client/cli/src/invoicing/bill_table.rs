@@ -2,6 +2,8 @@
 //! decimals of their currency; each table sums to what is to be paid.
 
 use clap::ValueEnum;
+use reckoner_sdk::proto;
+use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
@@ -12,8 +14,6 @@ use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
 
 use crate::output::Out;
-use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::SHADOW;
 
 /// What the rows of a bill's table are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -1,6 +1,10 @@
 //! `bills estimate`, `show`, `list` and `explain`; what makes bills, and what proves them, have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
+use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
@@ -17,10 +21,6 @@ use super::{on_demand, unpriced, verify};
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, count, shell_word};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::body_of;
 
 /// `bills ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, Subcommand};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -15,9 +18,6 @@ use super::summary::{SummaryRow, show_summaries, summary};
 use super::unpriced;
 use crate::output::{Out, count, shell_word};
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// `cycles ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -1,6 +1,9 @@
 //! `cycles summary` and `cycles close --all --dry-run`: a billing cycle over all customers.
 
 use clap::Args;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CurrencySummary, CycleSummary, OverviewRow, SummaryRequest};
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
@@ -10,9 +13,6 @@ use serde_json::{Value, json};
 
 use crate::Exit;
 use crate::output::{Out, count};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CurrencySummary, CycleSummary, OverviewRow, SummaryRequest};
 
 /// Payers in each list of a dry run.
 const DRY_RUN_TOP: u32 = 20;

@@ -10,13 +10,6 @@ use clap::{Args, ValueEnum};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::SLOTS;
-use serde::Serialize;
-
-use crate::output::{Out, count};
-use crate::{Exit, Globals};
 use reckoner_render::export::by_slot::export_slots;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::files::{ExportedFiles, Layout, ManifestFile, OpenFiles};
@@ -25,6 +18,13 @@ use reckoner_render::export::run::{Chunk, Selection, export};
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task::{self, Offload};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::placement::SLOTS;
+use serde::Serialize;
+
+use crate::output::{Out, count};
+use crate::{Exit, Globals};
 
 const MANIFEST: &str = "manifest.json";
 

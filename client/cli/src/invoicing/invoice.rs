@@ -5,11 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use reckoner_shard::base::id::AccountId;
-use serde_json::json;
-
-use crate::Exit;
-use crate::output::Out;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::Invoice;
@@ -17,6 +12,11 @@ use reckoner_render::invoice::print::{Format, print};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task::Offload;
+use reckoner_shard::base::id::AccountId;
+use serde_json::json;
+
+use crate::Exit;
+use crate::output::Out;
 
 /// A browser needs about a second for each hundred pages.
 const BROWSER_PATIENCE: Duration = Duration::from_secs(300);

@@ -1,13 +1,13 @@
 //! `numbers list`, `show` and `resume`: the issuer's series of invoice numbers.
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 
 use super::bill_table::By;
 use super::bills::show_bills;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// `numbers ...`
 #[derive(Subcommand, Clone, Debug)]

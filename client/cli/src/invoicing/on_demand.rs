@@ -3,6 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_files::documents::{Document, read_files};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{self, BillForm};
+use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 
@@ -10,11 +15,6 @@ use super::bill_row::BillRow;
 use super::bill_table::{By, Envelope, headline, show_bill};
 use crate::Exit;
 use crate::output::{Out, shell_word};
-use reckoner_files::documents::{Document, read_files};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{self, BillForm};
-use reckoner_sdk::wire::bills::body_of;
 
 /// Arguments of `bills void`.
 #[derive(Args, Clone, Debug)]

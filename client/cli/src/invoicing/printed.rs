@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::codec;
-use serde::Deserialize;
-
 use reckoner_files::bundle::unhex;
 use reckoner_files::unrated::find_unrated;
 use reckoner_sdk::error::Error;
+use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::codec;
+use serde::Deserialize;
 
 /// What `read_billed` needs of a printed bill.
 #[derive(Deserialize)]

@@ -5,6 +5,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
+use reckoner_files::input::{OpenInput, STANDARD_INPUT};
+use reckoner_files::rows::options::ReadOptions;
+use reckoner_files::usage::Format;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
@@ -25,11 +30,6 @@ use crate::Globals;
 use crate::metering::problems::{Problem, Problems};
 use crate::metering::usage_file::UsageFile;
 use crate::output::Out;
-use reckoner_files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
-use reckoner_files::input::{OpenInput, STANDARD_INPUT};
-use reckoner_files::rows::options::ReadOptions;
-use reckoner_files::usage::Format;
-use reckoner_sdk::error::Error;
 
 /// Arguments of `simulate`.
 #[derive(Args, Clone, Debug)]

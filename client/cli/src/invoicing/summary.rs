@@ -1,11 +1,11 @@
 //! Bills in a row each.
 
+use reckoner_sdk::proto;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
 use crate::output::Out;
-use reckoner_sdk::proto;
 
 #[derive(Serialize)]
 pub(crate) struct SummaryRow {

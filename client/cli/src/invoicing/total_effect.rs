@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
+use reckoner_files::documents::{expand, read_files};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CurrencyEffect, EffectRow, EffectSummary, TotalEffectRequest};
 use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 
 use crate::output::{Out, count};
 use crate::{Exit, Globals};
-use reckoner_files::documents::{expand, read_files};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CurrencyEffect, EffectRow, EffectSummary, TotalEffectRequest};
 
 /// Exits with 1 if a customer's bill cannot be computed under the documents.
 pub async fn run(files: &[PathBuf], cycle: CycleId, globals: &Globals, out: &Out) -> Result<Exit, Error> {

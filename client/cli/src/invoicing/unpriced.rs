@@ -2,6 +2,9 @@
 
 use clap::Args;
 use futures::{StreamExt as _, stream};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{BillSummary, DismissUnpricedRequest, UnpricedCycle};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
@@ -9,9 +12,6 @@ use serde_json::{Value, json};
 use super::summary::{SummaryRow, show_summaries, summary};
 use crate::Exit;
 use crate::output::{Out, shell_word};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{BillSummary, DismissUnpricedRequest, UnpricedCycle};
 
 /// Customers that are handled at the same time.
 const CALLS_MAX: usize = 32;

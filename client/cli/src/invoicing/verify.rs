@@ -4,12 +4,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use serde::Serialize;
-
-use crate::Exit;
-use crate::output::{Out, count, shell_word};
 use reckoner_files::bundle::{Bundle, BundledBill, Verdict};
 use reckoner_files::effect::bundle_of;
 use reckoner_files::originals::Originals;
@@ -17,6 +11,12 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{self};
 use reckoner_sdk::wire::bills::body_of;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::CycleId;
+use serde::Serialize;
+
+use crate::Exit;
+use crate::output::{Out, count, shell_word};
 
 /// How often an estimate is read until its counters and its bills are of one moment.
 const READS_MAX: u32 = 5;

@@ -1,5 +1,11 @@
 //! Reads the records of a usage file as a cluster would count them, without sending any.
 
+use reckoner_files::usage::{Row, UsageReader};
+use reckoner_intake::calendars::Calendars;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::RecordTexts;
+use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::id::MeterId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -8,12 +14,6 @@ use reckoner_shard::usage::record::UsageRecord;
 use tokio::time::Instant;
 
 use super::problems::{Problems, UNREADABLE};
-use reckoner_files::usage::{Row, UsageReader};
-use reckoner_intake::calendars::Calendars;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::record_text::RecordTexts;
-use reckoner_sdk::text_value::MaybeText;
 
 /// Rows whose accounts are looked up together.
 pub(super) const WINDOW: usize = 8_192;

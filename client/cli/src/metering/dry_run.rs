@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::MeterId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::CycleId;
@@ -13,8 +15,6 @@ use super::problems::Problem;
 use super::push_report::warn_of_unpriced;
 use crate::Exit;
 use crate::output::Out;
-use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
-use reckoner_sdk::error::Error;
 
 const RECORDS_SHOWN: usize = 10;
 

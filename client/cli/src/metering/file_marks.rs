@@ -4,9 +4,6 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
 
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-
 use reckoner_files::columns::ATTRIBUTE;
 use reckoner_files::input::Input;
 use reckoner_files::rows::options::ReadOptions;
@@ -14,6 +11,8 @@ use reckoner_files::table::spool::ROW_BYTES_MAX;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::FileMark;
+use reckoner_shard::base::id::ProducerId;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 
 type Digest = [u8; 32];
 

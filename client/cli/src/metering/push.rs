@@ -3,6 +3,14 @@
 
 use std::time::Duration;
 
+use reckoner_files::input::{Input, OpenInput};
+use reckoner_files::rows::options::ReadOptions;
+pub use reckoner_files::usage::PRODUCER;
+use reckoner_files::usage::UsageReader;
+use reckoner_intake::calendars::Calendars;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::ProducerId;
 
 use super::checked_records::CheckedRecords;
@@ -16,14 +24,6 @@ use super::{dry_run, restate};
 use crate::convert::producers::{DONE_MARKER, MARKER, file_marker};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_files::input::{Input, OpenInput};
-use reckoner_files::rows::options::ReadOptions;
-pub use reckoner_files::usage::PRODUCER;
-use reckoner_files::usage::UsageReader;
-use reckoner_intake::calendars::Calendars;
-use reckoner_sdk::batch::gather::BatchSettings;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
 
 /// The latency of single rows does not matter for a file, so its batches may take this long to fill.
 const BATCH_AGE_MAX: Duration = Duration::from_millis(250);

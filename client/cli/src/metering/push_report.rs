@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
+use reckoner_sdk::batch::gather::Totals;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::usage::series::Dimensions;
@@ -12,9 +15,6 @@ use super::problems::{PROBLEMS_LISTED, Problem, Problems};
 use super::survey::KnownBy;
 use crate::Exit;
 use crate::output::Out;
-use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
-use reckoner_sdk::batch::gather::Totals;
-use reckoner_sdk::error::Error;
 
 /// The JSON output of `usage push`.
 #[derive(Serialize)]

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_intake::totals::TotalList;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::machine::command::Verdict;
 
 use super::checked_records::{CheckedRecords, WINDOW};
 use super::file_marks::OpenProducer;
 use super::push_report::PushOutcome;
-use reckoner_intake::totals::TotalList;
-use reckoner_sdk::batch::gather::BatchSettings;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
 
 /// Sends nothing unless every line is readable, because a total without one of its rows would be too low.
 pub(super) async fn send(

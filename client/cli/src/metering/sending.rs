@@ -6,15 +6,6 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::record::UsageRecord;
-use tokio::time::Instant;
-
-use super::checked_records::WINDOW;
-use super::problems::{Problems, UNREADABLE};
-use super::push_report::PushOutcome;
-use super::survey::lacks_meter;
 use reckoner_files::usage::{Row, UsageReader};
 use reckoner_intake::calendars::Calendars;
 use reckoner_sdk::batch::batcher::Batcher;
@@ -26,6 +17,15 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::text_value::MaybeText;
+use reckoner_shard::base::id::ProducerId;
+use reckoner_shard::machine::command::Verdict;
+use reckoner_shard::usage::record::UsageRecord;
+use tokio::time::Instant;
+
+use super::checked_records::WINDOW;
+use super::problems::{Problems, UNREADABLE};
+use super::push_report::PushOutcome;
+use super::survey::lacks_meter;
 
 /// The problems and pending lines of a running push.
 struct LineEvent {

@@ -1,17 +1,17 @@
 //! Reads a usage file once before anything is sent. It finds out whether the records have ids and, if they are
 //! identified by line number, whether all lines are valid. Its memory does not grow with the file.
 
+use reckoner_files::usage::UsageReader;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::RecordTexts;
+use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::usage::record::UsageRecord;
 use tokio::time::Instant;
 
 use super::problems::{PROBLEMS_LISTED, Problems, UNREADABLE};
 use super::push_arguments::PushArguments;
-use reckoner_files::usage::UsageReader;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::record_text::RecordTexts;
-use reckoner_sdk::text_value::MaybeText;
 
 /// Lines without an id that are named; more are counted.
 const LINES_NAMED: usize = 5;

@@ -1,6 +1,8 @@
 //! The `usage` commands, and the output of `usage get`. Files are sent by `push`, and Kafka topics by `consume`.
 
 use clap::{Args, Subcommand};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
@@ -12,8 +14,6 @@ use super::push_arguments::PushArguments;
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, shell_word};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Counters of one answer.
 const PAGE: u32 = 5_000;

@@ -2,6 +2,13 @@
 
 use std::cell::LazyCell;
 
+use reckoner_files::input::Input;
+use reckoner_files::rows::options::ReadOptions;
+use reckoner_files::usage::{Format, Row, UsageReader};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::ignored_columns::forgotten_attribute;
+use reckoner_sdk::record_text::{RecordTexts, RecordView};
+use reckoner_sdk::text_value::is_unique;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Refusal;
@@ -11,13 +18,6 @@ use reckoner_shard::usage::record::UsageRecord;
 
 use super::problems::{Problems, UNREADABLE};
 use crate::output::Out;
-use reckoner_files::input::Input;
-use reckoner_files::rows::options::ReadOptions;
-use reckoner_files::usage::{Format, Row, UsageReader};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::ignored_columns::forgotten_attribute;
-use reckoner_sdk::record_text::{RecordTexts, RecordView};
-use reckoner_sdk::text_value::is_unique;
 
 #[derive(Clone, Copy)]
 pub struct UsageFile<'a> {

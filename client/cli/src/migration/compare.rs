@@ -4,6 +4,12 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use reckoner_files::documents::{expand, read_files, read_list};
+use reckoner_files::input::{Input, OpenInput};
+use reckoner_files::old_bill::layout::{BillFormat, BillOptions};
+use reckoner_files::old_bill::reader::BillFile;
+use reckoner_files::rows::options::ReadOptions;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
@@ -23,12 +29,6 @@ use crate::metering::problems::Problems;
 use crate::metering::usage_file::UsageFile;
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_files::documents::{expand, read_files, read_list};
-use reckoner_files::input::{Input, OpenInput};
-use reckoner_files::old_bill::layout::{BillFormat, BillOptions};
-use reckoner_files::old_bill::reader::BillFile;
-use reckoner_files::rows::options::ReadOptions;
-use reckoner_sdk::error::Error;
 
 /// Arguments of `compare`.
 #[derive(Args, Clone, Debug)]

@@ -9,6 +9,11 @@ use std::time::Duration;
 use clap::Args;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use reckoner_files::backup::layout::{MANIFEST, failed};
+use reckoner_files::documents::Document;
+use reckoner_files::originals::Originals;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
@@ -21,11 +26,6 @@ use crate::output::{Out, count, shell_word};
 use crate::replay::rebuild::apply;
 use crate::replay::state::{Mismatch, catalogue_at};
 use crate::{Exit, Globals};
-use reckoner_files::backup::layout::{MANIFEST, failed};
-use reckoner_files::documents::Document;
-use reckoner_files::originals::Originals;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
 
 const CUSTOMERS_AT_ONCE: usize = 32;
 

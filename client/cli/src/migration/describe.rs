@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{DescribeRequest, ListEndpointsRequest};
 use serde_json::{Map, Value, json};
 
 use crate::admin::access::{comparable_grant, valid_grants};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{DescribeRequest, ListEndpointsRequest};
 
 pub const KIND: &str = "ClusterDescription";
 

@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CustomerProfile, ShowProfileRequest};
+use reckoner_sdk::wire::bills::SHADOW;
+use reckoner_sdk::wire::profiles::metadata_in;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -14,11 +19,6 @@ use crate::output::{Out, count, shell_word};
 use crate::replay::files::{CustomerFile, ExportFolder, FORMAT, Profile};
 use crate::replay::state::{CustomerState, unreadable};
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CustomerProfile, ShowProfileRequest};
-use reckoner_sdk::wire::bills::SHADOW;
-use reckoner_sdk::wire::profiles::metadata_in;
 
 /// Arguments of `accounts export`.
 #[derive(Args, Clone, Debug)]

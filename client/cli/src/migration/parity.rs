@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_files::compare::{Change, changes};
+use reckoner_files::documents::{load, read_list};
+use reckoner_sdk::error::Error;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::describe::KIND;
 use crate::Exit;
 use crate::output::{Out, count};
-use reckoner_files::compare::{Change, changes};
-use reckoner_files::documents::{load, read_list};
-use reckoner_sdk::error::Error;
 
 /// Arguments of `parity`.
 #[derive(Args, Clone, Debug)]

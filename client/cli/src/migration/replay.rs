@@ -5,6 +5,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use prost::Message as _;
+use reckoner_files::bundle::{Bundle, BundledBill, Documents, unhex};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::UpdateProfileRequest;
+use reckoner_sdk::wire::bills::SHADOW;
+use reckoner_sdk::wire::profiles::metadata_out;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::WaveName;
 use reckoner_shard::base::money::Money;
@@ -18,12 +24,6 @@ use crate::replay::files::{CustomerFile, ExportFolder, Profile};
 use crate::replay::rebuild::{Rebuild, closed_by_hand};
 use crate::replay::state::{Amounts, Mismatch, add_totals, catalogue_at, is_live, mismatches};
 use crate::{Exit, Globals};
-use reckoner_files::bundle::{Bundle, BundledBill, Documents, unhex};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::UpdateProfileRequest;
-use reckoner_sdk::wire::bills::SHADOW;
-use reckoner_sdk::wire::profiles::metadata_out;
 
 /// Arguments of `accounts replay`.
 #[derive(Args, Clone, Debug)]

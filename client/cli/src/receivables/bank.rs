@@ -4,18 +4,18 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use reckoner_shard::base::id::AccountId;
-use serde_json::json;
-use tempfile::NamedTempFile;
-
-use crate::output::{Out, count, shell_word};
-use crate::{Exit, Globals};
 use reckoner_files::input::Input;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     BankEntry, BankFile, ImportStatementReply, ImportStatementRequest, PlaceEntryRequest, PutBankFileRequest,
 };
+use reckoner_shard::base::id::AccountId;
+use serde_json::json;
+use tempfile::NamedTempFile;
+
+use crate::output::{Out, count, shell_word};
+use crate::{Exit, Globals};
 
 /// The verbs of `bank`.
 #[derive(Subcommand, Clone, Debug)]

@@ -1,14 +1,14 @@
 //! `endpoints`: the addresses to which events are sent as webhooks.
 
 use clap::Subcommand;
-use reckoner_shard::base::id::AccountId;
-
-use crate::output::Out;
-use crate::{Exit, Globals};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     Endpoint, EndpointRequest, EndpointsReply, ListEndpointsRequest, PutEndpointRequest, ReplayRequest,
 };
+use reckoner_shard::base::id::AccountId;
+
+use crate::output::Out;
+use crate::{Exit, Globals};
 
 /// The verbs of `endpoints`.
 #[derive(Subcommand, Clone, Debug)]

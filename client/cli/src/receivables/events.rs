@@ -1,15 +1,15 @@
 //! `events`: the feed of what happened. Who is told of it is in `endpoints`.
 
 use clap::Subcommand;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{Event, ListEventsRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde_json::json;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{Event, ListEventsRequest};
 
 /// The verbs of `events`.
 #[derive(Subcommand, Clone, Debug)]

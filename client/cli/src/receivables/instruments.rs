@@ -1,13 +1,13 @@
 //! `instruments`: how a payer pays. `payers show` lists them.
 
 use clap::{ArgGroup, Args, Subcommand};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::PutInstrumentRequest;
 
 use super::add_instrument::put;
 use super::payer_books::{PayerArguments, show_change};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::PutInstrumentRequest;
 
 /// The verbs of `instruments`.
 #[derive(Subcommand, Clone, Debug)]

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use reckoner_render::export::event_journal::{Dialect, JournalDetail, JournalRequest, journal};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::task::Offload;
 use serde_json::json;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_render::export::event_journal::{Dialect, JournalDetail, JournalRequest, journal};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::task::Offload;
 
 /// The verbs of `journal`.
 #[derive(Subcommand, Clone, Debug)]

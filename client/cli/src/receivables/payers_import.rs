@@ -5,6 +5,10 @@ use std::path::Path;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
+use reckoner_files::customer_rows::{Cells, ImportOptions, table_lines};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{PayerPartRequest, PutHoldRequest, PutInstrumentRequest, PutOpeningRequest};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::day::Day;
@@ -14,10 +18,6 @@ use super::add_instrument;
 use crate::Exit;
 use crate::customers::accounts_import::RefusedRow;
 use crate::output::{Out, count};
-use reckoner_files::customer_rows::{Cells, ImportOptions, table_lines};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{PayerPartRequest, PutHoldRequest, PutInstrumentRequest, PutOpeningRequest};
 
 /// The columns that a file may have.
 const COLUMNS: [&str; 16] = [

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{
+    ListPaymentsRequest, PayBackRequest, PayRequest, Payment, ReceiveRequest, ReconcileRequest, ReportPaymentRequest,
+};
 use serde_json::json;
 
 use super::bank::read_xml;
 use super::payer_books::{PayerArguments, full_state, show_change, signed_amount};
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{
-    ListPaymentsRequest, PayBackRequest, PayRequest, Payment, ReceiveRequest, ReconcileRequest, ReportPaymentRequest,
-};
 
 const STATES: [&str; 10] =
     ["planned", "dropped", "sending", "unknown", "unclear", "pending", "received", "paid", "refused", "returned"];

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{ListSalesRequest, Sale};
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use serde_json::json;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ListSalesRequest, Sale};
 
 /// The verbs of `sellers`.
 #[derive(Subcommand, Clone, Debug)]

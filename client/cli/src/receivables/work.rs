@@ -1,12 +1,12 @@
 //! `work`: everything about payments and events that only a person can do.
 
 use clap::Subcommand;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::Task;
 use serde_json::json;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::Task;
 
 /// The verbs of `work`.
 #[derive(Subcommand, Clone, Debug)]

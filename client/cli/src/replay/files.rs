@@ -9,6 +9,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use reckoner_files::bundle::Bundle;
+use reckoner_sdk::error::Error;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
@@ -17,9 +19,6 @@ use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-
-use reckoner_files::bundle::Bundle;
-use reckoner_sdk::error::Error;
 
 pub const FORMAT: u32 = 1;
 

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use prost::Message as _;
+use reckoner_files::documents::Document;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{BillCount, ContinueBillIdsRequest, LoadCountersRequest};
 use reckoner_shard::account::document::{AccountDocument, Close, HierarchyDocument, Interim};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
@@ -13,10 +17,6 @@ use reckoner_shard::machine::archive::ARCHIVE_FORMAT;
 use reckoner_shard::machine::wire_state::{Archive, ArchivedSeries};
 
 use super::state::CustomerState;
-use reckoner_files::documents::Document;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{BillCount, ContinueBillIdsRequest, LoadCountersRequest};
 
 /// A request is filled up to this size, which is half of the limit.
 const PART_BYTES: usize = 1 << 20;

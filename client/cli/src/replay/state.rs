@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{BillForm, ListAccountsRequest, ShowBillsRequest};
+use reckoner_sdk::wire::bills::{SHADOW, body_of};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::money::Money;
@@ -11,11 +15,6 @@ use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::pricing::document::{CatalogueDocument, WaveState};
 use serde::Serialize;
-
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{BillForm, ListAccountsRequest, ShowBillsRequest};
-use reckoner_sdk::wire::bills::{SHADOW, body_of};
 
 /// Amounts by the name of what they measure.
 pub type Amounts = BTreeMap<String, Money>;

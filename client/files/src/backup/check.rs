@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message as _;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::machine::contents::{ContentId, named_by_page};
 use reckoner_shard::machine::query::View;
@@ -14,8 +16,6 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::layout::{BackupReader, CATALOGUES, CLUSTER, Manifest, ShardRow, damaged, failed};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;

@@ -16,13 +16,13 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::formats::FormatRange;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
 use crate::db8d293::{self, SEE_UPGRADE_PAGE};
-use reckoner_sdk::error::Error;
 
 /// Layouts that this version reads.
 pub const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };

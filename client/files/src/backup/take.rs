@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use prost::Message as _;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::machine::contents::ContentId;
@@ -20,9 +23,6 @@ use super::layout::{
     BackupWriter, CATALOGUES, CLUSTER, FORMATS, FileRow, IncompleteBackup, MANIFEST, Manifest, PACK_BYTES, ShardRow,
     UNFINISHED, failed, image_name, is_part, pack_name, sync_folder,
 };
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto;
 
 /// How often images are taken again because something went from shard to shard meanwhile.
 const ROUNDS_MAX: u32 = 5;

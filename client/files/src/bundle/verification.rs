@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
@@ -20,7 +21,6 @@ use reckoner_shard::pricing::rounding::RoundingRule;
 use super::{Bundle, RunTerms, Verdict, said};
 use crate::compare::changes;
 use crate::unrated::{credited_id, find_unrated};
-use reckoner_sdk::error::Error;
 
 impl Bundle {
     /// Computes the bills again and compares. Where a payer has several of the cycle, the last is the difference of

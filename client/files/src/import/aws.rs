@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Quantity, Rate};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -15,7 +16,6 @@ use serde::{Deserialize, Deserializer};
 use super::item::{Item, List, Note, Origin, Pick, Pool, Spot, Tier, Treatment, only};
 use super::json::{Count, Pairs, read};
 use super::ladder::{Range, tiers};
-use reckoner_sdk::error::Error;
 
 /// How a range without end is written.
 const OPEN: &str = "Inf";

@@ -1,11 +1,11 @@
 //! Offers with every defect that real ones have, and what becomes of each.
 
+use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::pricing::document::CatalogueDocument;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::import::build::{ImportOptions, ImportedCatalogue, build};
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 /// A product of words `usagetype operation region name=value...`, where `-` is nothing.
 fn product(sku: &str, text: &str) -> Value {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Quantity, Rate};
 use reckoner_shard::base::time::Timestamp;
 use serde::Deserialize;
@@ -13,7 +14,6 @@ use super::item::{Item, List, Note, Origin, Pick, Spot, Treatment, only};
 use super::json::{decimal, read};
 use super::ladder::{Range, tiers};
 use crate::input::Input;
-use reckoner_sdk::error::Error;
 
 /// The type of rows that on-demand prices have.
 const CONSUMPTION: &str = "Consumption";

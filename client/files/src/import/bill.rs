@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Quantity, RATE_SCALE, Rate};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::item::{Item, List, Note, Origin, Pick, Spot, Tier, Treatment, only};
 use crate::old_bill::layout::{BillFormat, BillOptions, ChargeKind, Field};
 use crate::old_bill::reader::{BillFile, BillRow, RowEvent};
-use reckoner_sdk::error::Error;
 
 /// Unreadable rows of one file that get a note each.
 const ROWS_NAMED_MAX: usize = 1_000;

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::{CatalogueName, MeterId, check_name};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::problem::Problem;
@@ -18,7 +19,6 @@ use reckoner_shard::pricing::limits::BOUND_MAX;
 
 use super::apart::tell_apart;
 use super::item::{Item, List, Note, Origin, Pool, Spot, Treatment};
-use reckoner_sdk::error::Error;
 
 /// What the catalogue is to be.
 #[derive(Clone, Debug)]

@@ -3,12 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Quantity, Rate};
 use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
-
-use reckoner_sdk::error::Error;
 
 /// A list of this many bytes or more is not read: the largest offer of one region has a few hundred million, and all of
 /// it is held in memory while it is sorted out.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::path::Path;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::without_exponent;
 use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -12,7 +13,6 @@ use serde::{Deserialize, Deserializer};
 use super::item::LIST_BYTES_MAX;
 use crate::input::Input;
 use crate::rows::json::json_fault;
-use reckoner_sdk::error::Error;
 
 /// An object in the order written; a key may stand in it twice, and the reader of the list says so.
 #[derive(Debug)]

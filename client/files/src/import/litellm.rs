@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{RATE_SCALE, Rate};
 use rust_decimal::Decimal;
 use serde_json::value::RawValue;
@@ -11,7 +12,6 @@ use serde_json::value::RawValue;
 use super::item::{Item, List, Note, Origin, Pick, Spot, Tier, Treatment, only};
 use super::json::{Pairs, decimal, read};
 use crate::input::Input;
-use reckoner_sdk::error::Error;
 
 /// The fields that are imported, with their usage types.
 const PRICES: [(&str, &str); 4] = [

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Quantity, Rate};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -13,7 +14,6 @@ use super::item::{Item, List, Note, Origin, Pick, Spot, Tier, Treatment, only};
 use super::json::{decimal, read};
 use super::ladder::{Range, tiers};
 use crate::input::Input;
-use reckoner_sdk::error::Error;
 
 /// The model that on-demand prices stand under.
 const MODEL: &str = "PAY_AS_YOU_GO";

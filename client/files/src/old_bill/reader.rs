@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use jiff::tz::TimeZone;
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, without_exponent};
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::base::wide::power_of_ten;
@@ -13,7 +14,6 @@ use crate::table::cells::{cell, check_intact, may_be_damaged};
 use crate::table::numbers::{DecimalMark, read_number};
 use crate::table::reader::{ExpectedHeader, RowFault, TableReader};
 use crate::table::times::TimeReader;
-use reckoner_sdk::error::Error;
 
 /// An amount that is less than this off is taken for rounding: 0.0000001.
 pub const NEGLIGIBLE: i128 = power_of_ten(SCALE - 7);

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use reckoner_sdk::record_text::{RecordTexts, Value};
 use rust_decimal::Decimal;
 use serde::Deserialize;
 use serde_json::error::Category;
@@ -14,7 +15,6 @@ use crate::columns::{ATTRIBUTE, FIELDS};
 use crate::mapping::FieldMapping;
 use crate::table::headings::{is_typo_of, listed};
 use crate::table::numbers::{DecimalMark, read_number};
-use reckoner_sdk::record_text::{RecordTexts, Value};
 
 type Object<'t> = BTreeMap<String, &'t RawValue>;
 

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 
+use reckoner_sdk::record_text::RecordTexts;
+
 use super::options::{QuantityColumn, ReadOptions};
 use crate::columns::ColumnName;
 use crate::mapping::FieldMapping;
 use crate::table::numbers::DecimalMark;
 use crate::table::times::TimeReader;
-use reckoner_sdk::record_text::RecordTexts;
 
 /// The result of applying one mapping to a row.
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
+use reckoner_sdk::record_text::RecordTexts;
 
 use super::formats_test::{parquet, read, workbook};
 use super::numbers::{DecimalMark, read_number};
 use super::times::{TimeReader, zone_named};
 use crate::rows::options::ReadOptions;
-use reckoner_sdk::record_text::RecordTexts;
 
 /// 1234567 as `1.234.567`.
 fn grouped(number: u64, separator: &str) -> String {

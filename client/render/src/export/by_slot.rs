@@ -7,15 +7,15 @@ use std::sync::Arc;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
+use reckoner_sdk::client::ReportParts;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::BillsPartReply;
+use reckoner_sdk::task;
 use tokio::sync::mpsc;
 
 use super::dataset::Dataset;
 use super::run::{CUSTOMERS_AT_ONCE, Chunk, Selection, chunk_from};
 use crate::invoice::fetch::InvoiceReader;
-use reckoner_sdk::client::ReportParts;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::BillsPartReply;
-use reckoner_sdk::task;
 
 /// An export is sorted by customer if its bills fit in so many bytes: about 20,000 small customers.
 const SORTED_BYTES_MAX: usize = 64 << 20;

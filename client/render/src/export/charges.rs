@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::ClauseId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::attribute::prorata;
@@ -11,7 +12,6 @@ use reckoner_shard::pricing::order::Stage;
 
 use crate::invoice::issued::{Invoice, kind_of};
 use crate::invoice::summary::voided_bill;
-use reckoner_sdk::error::Error;
 
 /// The charge categories of FOCUS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,6 +7,10 @@ use std::str::FromStr;
 use clap::ValueEnum;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::civil::Date;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{Event, JournalPosting, ListEventsReply, ListEventsRequest, ShowBillsRequest};
+use reckoner_sdk::task::Offload;
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::{Money, SCALE, checked_sum, parse_scaled};
 use reckoner_shard::base::time::Timestamp;
@@ -16,10 +20,6 @@ use super::dataset::Dataset;
 use super::journal::{declarations, income_split, posting_line, quoted};
 use super::table::defused;
 use crate::invoice::fetch::InvoiceReader;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{Event, JournalPosting, ListEventsReply, ListEventsRequest, ShowBillsRequest};
-use reckoner_sdk::task::Offload;
 
 /// Bills that are read at once.
 const BILLS_AT_ONCE: usize = 32;

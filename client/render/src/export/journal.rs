@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
@@ -14,7 +15,6 @@ use super::prepayments::{Credits, revalue, valued_prepayments};
 use super::sellers::take_sales;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, summary, voided_bill};
-use reckoner_sdk::error::Error;
 
 const RECEIVABLE: &str = "Assets:Receivable";
 

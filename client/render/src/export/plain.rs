@@ -1,5 +1,7 @@
 //! Counters, bills and lines in our own columns, which have the names that JSON has for them.
 
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::UsageCounter;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -10,8 +12,6 @@ use serde_json::{Map, Value};
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};
 use super::table::{Column, Row};
 use crate::invoice::issued::Invoice;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::UsageCounter;
 
 pub const USAGE: &[Column] = &[
     ("customer", Text),

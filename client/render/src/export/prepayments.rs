@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
@@ -14,7 +15,6 @@ use reckoner_shard::pricing::order::Stage;
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::SumKind;
-use reckoner_sdk::error::Error;
 
 /// The credits of a transaction. Those in the currency of the bill add up to its payable, and all others to zero.
 pub type Credits = BTreeMap<(Currency, SumKind), Money>;

@@ -6,6 +6,10 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::customers::{CycleState, customers};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRequest};
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
@@ -20,10 +24,6 @@ use super::table::{Row, csv_rows};
 use super::{journal, plain};
 use crate::invoice::fetch::InvoiceReader;
 use crate::invoice::issued::Invoice;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::customers::{CycleState, customers};
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRequest};
 
 /// Customers that are read at once.
 pub(super) const CUSTOMERS_AT_ONCE: usize = 16;

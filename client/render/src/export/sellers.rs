@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
@@ -10,7 +11,6 @@ use reckoner_shard::billing::sales::{MARKETPLACE, is_proceeds, net_amounts};
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, sum_of};
-use reckoner_sdk::error::Error;
 
 const LIABILITY: &str = "Liabilities:Sellers";
 /// Balances a sale that the buyer pays in another currency than the seller gets.

@@ -5,6 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
+use reckoner_sdk::task::Offload;
+use reckoner_sdk::wire::bills::{SHADOW, body_of};
+use reckoner_sdk::wire::profiles::bill_profile_in;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
@@ -15,12 +21,6 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::amendment::AmendmentSearch;
 use super::issued::{AmendedBills, Invoice, Seller};
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
-use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::{SHADOW, body_of};
-use reckoner_sdk::wire::profiles::bill_profile_in;
 
 /// Reads invoices, and each catalogue once.
 pub struct InvoiceReader {

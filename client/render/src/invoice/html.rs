@@ -2,6 +2,7 @@
 //! sums with the currency's decimals; the lines follow with all their digits.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::billing::bill::{Line, Source};
@@ -10,7 +11,6 @@ use reckoner_shard::pricing::order::Stage;
 use super::issued::Invoice;
 use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::summary::{Sum, SumKind, summary};
-use reckoner_sdk::error::Error;
 
 const STYLE: &str = include_str!("print.css");
 

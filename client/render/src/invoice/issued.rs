@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, Rate};
@@ -19,8 +20,6 @@ use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
 use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
 use reckoner_shard::pricing::order::Stage;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
-
-use reckoner_sdk::error::Error;
 
 /// What a version of a catalogue says for people.
 #[derive(Debug, Default)]

@@ -1,11 +1,12 @@
 //! Prints an invoice in a chosen format. The command line and the API both call this.
 
+use reckoner_sdk::error::Error;
+
 use super::e_invoice::model::EInvoice;
 use super::e_invoice::{cii, ubl};
 use super::issued::Invoice;
 use super::itemized::model::ItemizedInvoice;
 use super::{html, pdf};
-use reckoner_sdk::error::Error;
 
 /// A file format for invoices and credit notes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

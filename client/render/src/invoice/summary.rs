@@ -5,13 +5,13 @@ mod v1;
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_shard::billing::attribute::in_steps;
 use reckoner_shard::billing::bill::{FIRST_MACHINE, Line, LineKind, Source};
 
 use super::issued::{Invoice, kind_of};
-use reckoner_sdk::error::Error;
 
 /// What a sum is of, in the order of the page.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

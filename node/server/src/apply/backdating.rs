@@ -1,9 +1,9 @@
 //! Recognises a catalogue version that only adds prices. It may take effect in closed cycles, so a job does not compare
 //! it with newer versions or hold up closes for it. Each shard checks the same rule when it activates the version.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::pricing::catalogue::Catalogue;
 

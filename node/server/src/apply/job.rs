@@ -1,7 +1,6 @@
 //! An apply job before it runs: documents are read and checked, all of them and against each other, and only then do
 //! they become steps. What a step does is in [`super::step`].
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,6 +13,7 @@ use reckoner_shard::account::directory::{Membership, belongs_to};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::problem::{PathPart, Problem, Severity};
 use reckoner_shard::base::refusal::{Reason, Refusal};

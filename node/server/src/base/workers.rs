@@ -5,11 +5,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::time::Duration;
 
+use reckoner_raft::machine::Workers;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
-
-use reckoner_raft::machine::Workers;
 
 /// Processors that this process may use.
 pub fn processors() -> usize {

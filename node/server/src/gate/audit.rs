@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
+use reckoner_sdk::proto::Form;
 use reckoner_sdk::task;
 use reckoner_sdk::trust::token::sha256;
 use reckoner_shard::base::hash::hex;
@@ -21,8 +23,6 @@ use crate::drive::moves::rebalancer;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AccessChange, Change};
 use crate::tables::command::{Command, Outcome};
-use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
-use reckoner_sdk::proto::Form;
 
 /// An answer waits no longer for its result to be written.
 const RESULT_PATIENCE: Duration = Duration::from_secs(1);

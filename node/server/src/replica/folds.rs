@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, postings};
@@ -35,7 +36,6 @@ use crate::base::workers::{self, SMALL_FOLD_MAX};
 use crate::peers::contents;
 use crate::peers::resources::Resources;
 use crate::store::bills::BillStore as _;
-use reckoner_shard::base::money::Money;
 
 /// Hierarchies of one job.
 const RUNS_MAX: usize = 1_024;

@@ -1,6 +1,5 @@
 //! A shard on this node, through which the rest of it proposes and reads.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -10,6 +9,7 @@ use arc_swap::ArcSwap;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::{AppliedProposal, Group, Role, Status};
 use reckoner_raft::machine::Position;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
@@ -19,6 +19,7 @@ use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
 use reckoner_shard::machine::epochs::TOLD_FOR;
 use reckoner_shard::machine::limits::Limit;
+use reckoner_shard::machine::state::State;
 use reckoner_shard::machine::totals::Totals;
 use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, oneshot, watch};
@@ -33,7 +34,6 @@ use super::plain_folds::PlainFolds;
 use crate::base::workers;
 use crate::peers::cluster_time::TimeReading;
 use crate::peers::{blobs, clock_sync};
-use reckoner_shard::machine::state::State;
 
 /// How long a proposal may take: a few elections. After it the outcome is unknown and the sender repeats.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use reckoner_sdk::proto;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
 
 use super::access::AccessState;
 use super::access_rows::{AccessTables, Change};
@@ -13,7 +14,6 @@ use super::command::{CatalogueRow, FormerRow, NodeRow, NodeState, Outcome, Range
 use super::commerce::CommerceState;
 use super::numbering::NumberingState;
 use super::state::{MetaState, unchanged};
-use reckoner_shard::base::time::Timestamp;
 
 /// What became of an older identity of this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use reckoner_bills::machine::Store;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::calendar::UTC;
 use reckoner_shard::base::money::checked_sum;
@@ -23,7 +24,6 @@ use reckoner_shard::pricing::fee::Schedule;
 
 use super::life::live;
 use crate::billing_run::{BillingRun, InjectedBug};
-use reckoner_bills::machine::Store;
 
 /// Customers within which every bug must be found.
 pub const CUSTOMERS_MAX: u64 = 200;

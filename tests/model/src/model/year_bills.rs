@@ -1,9 +1,9 @@
 //! The months of a contract year, one after the other (decision 4): each begins where those before it have come, and
 //! costs what the year's ladder costs at its end less what it costs at its beginning.
 
-use serde_json::Value;
-
 use std::collections::BTreeMap;
+
+use serde_json::Value;
 
 use super::exact::{Exact, Total as _, rounded, whole};
 use super::rounding::SCALE;

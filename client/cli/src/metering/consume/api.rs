@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{RoutesRequest, rpc};
 use tonic::body::Body;
 use tonic::codegen::http::{self, HeaderValue, header};
 use tower::ServiceExt as _;
 
 use super::decode::Kind;
-use reckoner_sdk::client::Client;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{RoutesRequest, rpc};
 
 /// A node that takes longer to name its cluster is not waited for.
 const ID_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use reckoner_sdk::error::Error;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
@@ -14,7 +15,6 @@ use super::consumer::Consumer;
 use super::settings::{PASSWORD_VARIABLE, Settings};
 use crate::output::{Out, count};
 use crate::{Exit, Globals};
-use reckoner_sdk::error::Error;
 
 /// A stop waits this long for brokers that do not answer. Kubernetes kills a process after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use reckoner_sdk::error::Error;
 use tokio::runtime::Handle;
 
 use super::api::Cluster;
@@ -22,7 +23,6 @@ use super::record::Record;
 use super::report::{self, Counts};
 use super::settings::Settings;
 use crate::output::Out;
-use reckoner_sdk::error::Error;
 
 /// The loop looks for a signal and for a due report this often. A batch also waits this long for more records.
 const TICK: Duration = Duration::from_millis(100);

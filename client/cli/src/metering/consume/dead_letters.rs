@@ -14,6 +14,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{FutureProducer, FutureRecord};
 use rdkafka::util::AsyncRuntime;
+use reckoner_sdk::error::Error;
 use serde_json::{Map, Value, json};
 
 use super::arguments::ConsumeArguments;
@@ -21,7 +22,6 @@ use super::delivery::Backoff;
 use super::record::{ID_HEADER, Record, Rejection};
 use super::settings::{Settings, creation_error};
 use crate::output::Out;
-use reckoner_sdk::error::Error;
 
 /// The prefix of the headers that a dead letter gains.
 const HEADER_PREFIX: &str = "reckoner-";

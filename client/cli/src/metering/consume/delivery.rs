@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
+use reckoner_sdk::error::Error;
+use reckoner_sdk::retry::Waits;
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -10,8 +12,6 @@ use super::api::{Reply, UsageApi};
 use super::decode::{Item, Kind};
 use super::record::Rejection;
 use crate::output::Out;
-use reckoner_sdk::error::Error;
-use reckoner_sdk::retry::Waits;
 
 /// The node's limits for one request. Its 4 MiB include the text around the items.
 const SOURCES_MAX: usize = 64;

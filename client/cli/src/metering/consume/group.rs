@@ -10,13 +10,13 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
+use reckoner_sdk::error::Error;
 
 use super::arguments::{ConsumeArguments, RewindTarget};
 use super::offsets::{self, OffsetOwner, PartitionLog, Recovery};
 use super::record::Record;
 use super::settings::creation_error;
 use crate::output::Out;
-use reckoner_sdk::error::Error;
 
 /// The longest wait for a broker's answer about offsets.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);

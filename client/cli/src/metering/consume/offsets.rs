@@ -1,9 +1,9 @@
 //! Decides where to start reading a partition, from its committed offset and the records that Kafka still has.
 
+use reckoner_sdk::error::Error;
 use serde::{Deserialize, Serialize};
 
 use super::api::restore_error;
-use reckoner_sdk::error::Error;
 
 /// What an offset is valid for. Kafka stores it as the offset's metadata, so both change in one commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

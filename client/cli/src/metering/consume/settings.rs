@@ -4,9 +4,9 @@ use std::path::Path;
 
 use rdkafka::ClientConfig;
 use rdkafka::error::KafkaError;
+use reckoner_sdk::error::Error;
 
 use super::arguments::{ConsumeArguments, SaslMechanism};
-use reckoner_sdk::error::Error;
 
 /// The environment variable with the SASL password.
 pub const PASSWORD_VARIABLE: &str = "RECKONER_KAFKA_PASSWORD";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::e_invoice::{self, DECIMALS_MAX, FieldGap, vat_id};
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::party::BillToDocument;
@@ -13,7 +14,6 @@ use reckoner_shard::contract::document_tax::TaxTreatment;
 use crate::invoice::issued::Invoice;
 use crate::invoice::itemized::model::{InvoiceLine, ItemizedInvoice, TaxSubtotal};
 use crate::invoice::labels;
-use reckoner_sdk::error::Error;
 
 /// BT-24: the core standard, without a national extension.
 pub const SPECIFICATION: &str = "urn:cen.eu:en16931:2017";

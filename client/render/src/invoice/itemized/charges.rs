@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, Quantity, Rate};
 use reckoner_shard::base::time::Period;
 use reckoner_shard::billing::bill::{BillBody, FIRST_MACHINE, Item, Line, LineKind, Source};
@@ -14,7 +15,6 @@ use reckoner_shard::usage::series::SeriesKey;
 use crate::invoice::issued::Invoice;
 use crate::invoice::labels::sum_name;
 use crate::invoice::summary::{Sum, SumKind};
-use reckoner_sdk::error::Error;
 
 /// The name and the rate of a tax.
 pub type TaxKey = (String, Rate);

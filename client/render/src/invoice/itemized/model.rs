@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::e_invoice::is_currency_of;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
@@ -14,7 +15,6 @@ use super::charges::{self, Charge, TaxKey, span};
 use super::tax_allocation::net_charges;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{Sum, SumKind, summary, voided_bill};
-use reckoner_sdk::error::Error;
 
 /// The amounts of an invoice or a credit note. A credit note states the credited amounts as positive numbers.
 ///

@@ -2,13 +2,13 @@
 
 use pdf_writer::types::{AssociationKind, OutputIntentSubtype};
 use pdf_writer::{Date, Filter, Finish as _, Name, Pdf, Rect, Ref, Str, TextStr};
+use reckoner_sdk::error::Error;
 
 use super::canvas::{Canvas, LOGO_KEY, PAGE};
 use super::logo::Logo;
 use super::metadata::{ATTACHMENT, xmp};
 use super::stream::deflate;
 use crate::invoice::issued::Invoice;
-use reckoner_sdk::error::Error;
 
 const SRGB: &[u8] = include_bytes!("../../../assets/sRGB.icc");
 

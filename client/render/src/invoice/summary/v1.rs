@@ -1,12 +1,12 @@
 //! The taxes of refunds under machine version 1, which recorded only their gross amounts. Do not change this: documents
 //! issued under that version must print and export as they always did.
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::{Sum, SumKind, add, summary};
 use crate::invoice::issued::Invoice;
-use reckoner_sdk::error::Error;
 
 /// Gives a refund the same share of every tax of its bill, and likewise the amount that a further bill withholds.
 pub(super) fn divide_refunds(invoice: &Invoice, sums: &mut Vec<Sum>) -> Result<(), Error> {

@@ -1,6 +1,5 @@
 //! The access service: tokens and the audit log. Nobody gives, sees or ends what may do more than he may himself.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::access::Access;
@@ -11,6 +10,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_sdk::trust::token::TokenText;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, HOUR};
 use tonic::{Request, Response, Status};

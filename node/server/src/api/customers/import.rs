@@ -1,7 +1,6 @@
 //! Customers that come as rows. There is no job: each row goes to the shard of its customer, which has the last word on
 //! it, and the same rows again change nothing.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
 use reckoner_shard::account::document::{Close, Grace};
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
 use reckoner_shard::base::refusal::{Reason, Refusal};

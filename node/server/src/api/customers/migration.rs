@@ -1,6 +1,5 @@
 //! The migration service, which loads the state of customers from elsewhere and describes the node.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::migration::Migration;
@@ -8,6 +7,7 @@ use reckoner_sdk::proto::{
     ContinueBillIdsRequest, CountedNumbers, DescribeReply, DescribeRequest, LoadCountersRequest, LoadProducersRequest,
     LoadReply, ShowProducerReply, ShowProducerRequest,
 };
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{ProducerId, Slot};
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::state::MACHINE_VERSION;

@@ -1,10 +1,11 @@
 //! Keeps documents with new fields out of a cluster that still has nodes of an older release. Those could not read
 //! them.
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
+
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
-use reckoner_shard::base::formats::SECOND_MACHINE;
 
 /// The fields that came with machine version 2: as canonical JSON has them, and as people know them.
 const FIELDS: &[(&str, &str)] = &[

@@ -1,7 +1,6 @@
 //! The offboarding service, which ends, deletes and erases customers. Each call applies one command and then does
 //! follow-up work that is safe to repeat, so repeating an interrupted call completes it.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use reckoner_sdk::proto::rpc::offboarding::Offboarding;
 use reckoner_sdk::proto::{
     DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, RemovalReply,
 };
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};

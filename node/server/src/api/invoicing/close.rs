@@ -2,12 +2,12 @@
 //! The steps after the first are the cycle clock's; here they are only waited for, so repeating a call is
 //! harmless and goes on where the last one was.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness, RefundRequest};
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};

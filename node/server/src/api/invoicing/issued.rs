@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::{Bill, BillForm, BillProfile, BillSummary};
 use reckoner_sdk::wire::bills as out;
+use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_sdk::wire::profiles::bill_profile_out;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -26,7 +27,6 @@ use crate::peers::{contents, history};
 use crate::replica::actor::Read;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::context::Context;
-use reckoner_sdk::wire::bills::SHADOW;
 
 /// A bill that has its number.
 pub struct IssuedBillRow {

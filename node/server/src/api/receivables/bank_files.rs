@@ -1,11 +1,11 @@
 //! SEPA files. A file's name is recorded first, then its payments are marked with it, and only then is it written from
 //! them. So no payment is in two files, and whoever has lost the answer asks again and gets the same bytes.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::{self, BankFile, ListPaymentsRequest, PutBankFileRequest};
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};

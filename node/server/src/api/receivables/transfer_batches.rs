@@ -1,10 +1,10 @@
 //! Books the transfers of one payer together. Each change unpacks the payer's whole ledger, so one change for each
 //! transfer would make an import quadratic.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::books::action::{BankTransfer, PayerAction, SlotAction};
 use reckoner_shard::machine::command::Done;

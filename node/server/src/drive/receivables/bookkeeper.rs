@@ -2,7 +2,6 @@
 //! and starts a task for it, so a slow provider or receiver holds up neither a shard nor anything else here. It keeps
 //! nothing that the next leader would miss.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use reckoner_raft::error::Error;
 use reckoner_sdk::task;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{MINUTE, Timestamp};

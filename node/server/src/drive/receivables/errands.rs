@@ -2,7 +2,6 @@
 //! other payment without an answer is voided at the provider, which either tells what became of it or makes sure that
 //! nothing ever will. So none happens twice and none is forgotten, whoever dies in between.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use reckoner_raft::error::Error;
+use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::Means;

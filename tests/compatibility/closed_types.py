@@ -19,7 +19,7 @@ from rust_api import Api, Item, render
 # The calling library is everything in these crates, except for the modules that serve the command line, read and
 # write files, or convert messages for the server.
 LIBRARY_CRATES = {"reckoner_client", "reckoner_sdk"}
-OTHER_MODULES = {"backup", "cli", "customers", "db8d293", "effect", "export", "files", "invoice", "wire"}
+OTHER_MODULES = {"backup", "cli", "customers", "db8d293", "effect", "export", "files", "invoice", "source", "wire"}
 
 # Parsed documents and the list of error codes grow with their schemas, as replies do.
 GROWING = re.compile(r".*Document|.*::pricing::catalogue::Catalogue|.*::refusal::Reason")

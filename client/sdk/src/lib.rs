@@ -20,7 +20,6 @@ pub mod task;
 pub mod text_value;
 pub mod trust;
 pub mod wire;
-#[doc(hidden)]
 pub mod wording;
 
 pub use reckoner_proto::{grpc, proto};

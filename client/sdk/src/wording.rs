@@ -13,6 +13,7 @@ pub fn count(number: usize, word: &str) -> String {
 }
 
 /// The letters and digits of a name in lower case, so that `Tax ID` equals `tax_id`.
+#[doc(hidden)]
 pub fn letters(name: &str) -> impl Iterator<Item = char> {
     name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase)
 }

@@ -1,6 +1,6 @@
-//! Bills by hand: each text file in `tests/bills` is a catalogue, a hierarchy, perhaps a contract, usage, and the bill that an
-//! accountant would write, with the arithmetic beside it. Read by the client's own file readers, each is run through
-//! the machine and through a simulation; both must say exactly what the file says.
+//! Each text file in `tests/bills` has a catalogue, a hierarchy, perhaps a contract, usage, and the bill that an
+//! accountant would write, with the arithmetic beside it. The client's file readers read it, and both the state machine
+//! and a simulation must produce exactly that bill.
 //!
 //! `RECKONER_TABLE=packages` runs `packages.txt` alone.
 

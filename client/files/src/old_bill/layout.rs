@@ -54,7 +54,7 @@ pub enum BillFormat {
     Table,
 }
 
-/// In the order of [`FIELDS`].
+/// In the order of `FIELDS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
     Kind,

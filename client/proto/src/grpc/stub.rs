@@ -1,4 +1,4 @@
-//! The caller's end: one try of a call on one channel. Which node is asked, and how often, is [`crate::client`]'s.
+//! The caller's end: one try of a call on one channel. `Client` chooses the node and the number of tries.
 
 use bytes::Bytes;
 use futures::Stream;

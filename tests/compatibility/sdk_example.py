@@ -26,9 +26,9 @@ UNWANTED = re.compile(
 
 
 def cargo(*arguments: str) -> str:
-    # The workspace's compiler wrapper and flags must not help: users have neither.
-    environment = {name: value for name, value in os.environ.items() if name != "RUSTC_WORKSPACE_WRAPPER"}
-    environment |= {"CARGO_TARGET_DIR": str(TARGET), "CARGO_PROFILE_DEV_DEBUG": "false", "RUSTFLAGS": ""}
+    # Users do not have the workspace's compiler flags. The wrapper lints the example alone.
+    settings = {"RUSTFLAGS": "", "RUSTC_WORKSPACE_WRAPPER": "clippy-driver", "CARGO_PROFILE_DEV_DEBUG": "false"}
+    environment = os.environ | settings | {"CARGO_TARGET_DIR": str(TARGET)}
     command = ["cargo", *arguments]
     return subprocess.run(command, cwd=EXAMPLE, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
 
@@ -49,9 +49,9 @@ def check_usage(binary: Path) -> None:
         reckoner.serve("data")
         reckoner.run(f"apply -f {ROOT / 'examples/quickstart'}")
         token = reckoner.json("token create gateway --role producer")["text"]
-        environment = reckoner.environment | {"RECKONER_TOKEN": token}
+        program, environment = TARGET / "debug" / EXAMPLE.name, reckoner.environment | {"RECKONER_TOKEN": token}
         for expected in ["3 accepted, 0 duplicate, 0 rejected", "0 accepted, 3 duplicate, 0 rejected"]:
-            printed = subprocess.check_output([TARGET / "debug" / EXAMPLE.name], env=environment, text=True, timeout=120)
+            printed = subprocess.check_output([program], env=environment, text=True, timeout=120)
             if printed.strip() != expected:
                 raise Failure(f"the example printed {printed!r} instead of {expected!r}")
 
@@ -70,8 +70,7 @@ def main() -> None:
     # The workspace's versions make the build repeatable.
     shutil.copyfile(ROOT / "Cargo.lock", EXAMPLE / "Cargo.lock")
     check_packages()
-    cargo("build", "--quiet")
-    cargo("clippy", "--quiet", "--", "-D", "warnings")
+    cargo("rustc", "--quiet", "--", "-D", "warnings")
     cargo("fmt", "--check")
     check_usage(binary)
 

@@ -23,7 +23,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
             records.ids().for_each(|id| eprintln!("{id} was rejected: {refusal}"));
         }
     };
-    let batcher = Batcher::by_id(client, ProducerId::new("gateway")?, BatchSettings::default(), report_rejections).await?;
+    let batcher =
+        Batcher::by_id(client, ProducerId::new("gateway")?, BatchSettings::default(), report_rejections).await?;
 
     for (id, quantity) in [("hour-1", "1200"), ("hour-2", "800"), ("hour-3", "500")] {
         let record = RecordTexts {

@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::Path;
 use std::process::ExitStatus;
 
+use reckoner_model::assertions;
+
 /// The exit code of a run that violated an invariant. Errors exit with 1, bad arguments with 2 and panics with 101.
 pub const INVARIANT_EXIT_CODE: u8 = 3;
 
@@ -61,15 +63,12 @@ impl Panic {
     ///
     /// A panic whose source file cannot be read is a crash.
     pub fn cause(&self) -> Cause {
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        self.cause_in(&std::fs::read_to_string(workspace.join(&self.file)).unwrap_or_default())
+        self.cause_in(&assertions::source_of(&self.file))
     }
 
     fn cause_in(&self, source: &str) -> Cause {
-        let line = source.lines().nth(self.line.saturating_sub(1) as usize).unwrap_or_default();
-        let code: String = line.chars().skip(self.column.saturating_sub(1) as usize).collect();
-        let name = code.split_once('!').map_or("", |(name, _)| name);
-        let is_assertion = matches!(name.trim_start_matches("debug_"), "assert" | "assert_eq" | "assert_ne");
+        let name = assertions::macro_at(source, self.line, self.column);
+        let is_assertion = assertions::is_assertion(&name);
 
         let (package, file) = self.package_and_file();
         let is_invariant = match package {

@@ -90,7 +90,7 @@ impl DifferentialTest {
             *drawn.entry((key.kind, key.of.to_string())).or_default() -= change.0;
         }
         drawn.retain(|_, difference| *difference != 0);
-        assert!(drawn.is_empty(), "assertion failed: lines and balances of {root} for {name} differ by {drawn:?}");
+        assert!(drawn.is_empty(), "lines and balances of {root} for {name} differ by {drawn:?}");
 
         // What was put in is what was drawn and what is left, which is never below zero. A contract may take back of an
         // amount what was drawn already: then nothing more is.
@@ -124,12 +124,7 @@ impl DifferentialTest {
             // Until the corrections that follow are made, a later month may have given back more than this one drew.
             let is_pending = cycles.late.values().any(|late| late.due);
             let is_there = (now >= least || is_pending) && now <= most;
-            assert!(
-                is_there,
-                "assertion failed: {} of {} is drawn of {key} by {root} for {name}",
-                text(&now),
-                text(&most)
-            );
+            assert!(is_there, "{} of {} is drawn of {key} by {root} for {name}", text(&now), text(&most));
         }
     }
 

@@ -95,7 +95,7 @@ impl ComparedBills {
         for bill in bills {
             let both = (exact(&bill.total.to_string()), exact(&bill.payable.to_string()));
             let twice = shown.payers.insert(bill.payer.to_string(), both);
-            assert!(twice.is_none(), "assertion failed: two bills of {}", bill.payer);
+            assert!(twice.is_none(), "two bills of {}", bill.payer);
             if let Some(own) = &bill.exchange {
                 let own = (own.to.to_string(), exact(&own.rate.to_string()), own.since.0, own.clause.to_string());
                 shown.exchanges.insert(bill.payer.to_string(), own);
@@ -260,7 +260,6 @@ impl std::fmt::Display for Row {
 
 /// Panics at the first difference, with both sides.
 pub fn compare(found: &[BillBody], expected: &Bills) {
-    if let Some(why) = ComparedBills::of_engine(found).difference(&ComparedBills::of_model(expected)) {
-        panic!("assertion failed: {why}");
-    }
+    let difference = ComparedBills::of_engine(found).difference(&ComparedBills::of_model(expected));
+    assert!(difference.is_none(), "{}", difference.unwrap_or_default());
 }

@@ -106,27 +106,15 @@ impl Journal {
                 Vec::from_iter(self.of_cycle(latest).map(|at| &self.transactions[at]))
             )
         };
-        assert!(
-            self.sums(notes(), "Income:Credits").is_empty(),
-            "assertion failed: a credit is paid out to {}",
-            story()
-        );
+        assert!(self.sums(notes(), "Income:Credits").is_empty(), "a credit is paid out to {}", story());
         if !has_only_charges(documents()) {
             return;
         }
 
         let [receivable, taxes] = [RECEIVABLE, TAX].map(|prefix| self.sums(self.of_cycle(latest), prefix));
-        assert!(
-            receivable.values().all(|sum| *sum > 0),
-            "assertion failed: more is credited than was charged to {}",
-            story()
-        );
-        assert!(taxes.values().all(|sum| *sum < 0), "assertion failed: a tax is reversed twice for {}", story());
-        assert!(
-            !receivable.is_empty() || taxes.is_empty(),
-            "assertion failed: a tax outlasts its charges for {}",
-            story()
-        );
+        assert!(receivable.values().all(|sum| *sum > 0), "more is credited than was charged to {}", story());
+        assert!(taxes.values().all(|sum| *sum < 0), "a tax is reversed twice for {}", story());
+        assert!(!receivable.is_empty() || taxes.is_empty(), "a tax outlasts its charges for {}", story());
     }
 
     /// The liability is zero once all prepayments are used up or refunded, and never an asset.
@@ -141,11 +129,7 @@ impl Journal {
         }
         let owed = self.sums(0..self.documents.len(), PREPAYMENTS);
         let is_right = owed.values().all(|sum| *sum < 0 && !is_spent);
-        assert!(
-            is_right || self.has_outside_payment,
-            "assertion failed: prepayments leave {owed:?}: {:#?}",
-            self.transactions
-        );
+        assert!(is_right || self.has_outside_payment, "prepayments leave {owed:?}: {:#?}", self.transactions);
     }
 }
 
@@ -195,7 +179,7 @@ pub fn transaction(invoice: &Invoice) -> Postings {
         *postings.entry((account.to_owned(), currency.to_owned())).or_default() +=
             amount.parse::<Money>().expect("an amount").0;
     }
-    assert!(by_currency(&postings).is_empty(), "assertion failed: the transaction does not balance: {text}");
+    assert!(by_currency(&postings).is_empty(), "the transaction does not balance: {text}");
     postings
 }
 

@@ -1,6 +1,7 @@
 //! The reference model, which is a second implementation of the billing rules, and the random documents and usage on
 //! which the engine is compared with it.
 
+pub mod assertions;
 pub mod balance_checks;
 pub mod billing_run;
 pub mod compare;

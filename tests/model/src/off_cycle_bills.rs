@@ -73,7 +73,7 @@ impl DifferentialTest {
         if cause == Cause::Purchases {
             // What it comes to is the fold's matter; all bills of the cycle come to one, whatever was bought before.
             let grows = now.iter().all(|(payer, now)| now.0 >= before.get(payer).unwrap_or(&nothing).0);
-            assert!(grows, "assertion failed: a purchase takes nothing back: {before:?} {now:?}");
+            assert!(grows, "a purchase takes nothing back: {before:?} {now:?}");
             self.meet(if now == before { "nothing bought" } else { "bought" });
             return;
         }
@@ -95,9 +95,8 @@ impl DifferentialTest {
     pub(crate) fn compare_cycle(&self, root: &str, cycle: Cycle, expected: &Bills) {
         let (billed, name) = (self.billed(root, cycle), cycle_name(cycle));
         let issued = self.issued.get(&(root.to_owned(), cycle)).map_or(&[][..], Vec::as_slice);
-        if let Some(why) = ComparedBills::of_cycle(issued).difference(&ComparedBills::of_model(expected).charges()) {
-            panic!("assertion failed: all bills of {root} for {name}: {why}");
-        }
+        let difference = ComparedBills::of_cycle(issued).difference(&ComparedBills::of_model(expected).charges());
+        assert!(difference.is_none(), "all bills of {root} for {name}: {}", difference.unwrap_or_default());
         assert_eq!(payables(billed), payables(expected.payers.clone()), "all bills of {root} for {name}");
     }
 

@@ -57,7 +57,7 @@ impl DifferentialTest {
                 };
                 assert!(
                     (billed.amount - due).abs() <= steps,
-                    "assertion failed: the bills of {root}'s year from {} come to {} for {} units of price {} \
+                    "the bills of {root}'s year from {} come to {} for {} units of price {} \
                      of {payer:?}, at once it is {}",
                     cycle_name(begins),
                     Money(billed.amount),

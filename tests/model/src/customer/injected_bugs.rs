@@ -1,9 +1,7 @@
 //! Bugs that live between bills, put in on purpose to see that customers find them: each remembers or looks up
 //! something wrong when a cycle is billed. Bugs of a single bill are in `fold/injected*.rs`.
 
-use std::any::Any;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use reckoner_bills::machine::Store;
@@ -23,6 +21,7 @@ use reckoner_shard::machine::state::{Blobs, governing};
 use reckoner_shard::pricing::fee::Schedule;
 
 use super::life::live;
+use crate::assertions::fails_an_assertion;
 use crate::billing_run::{BillingRun, InjectedBug};
 
 /// Customers within which every bug must be found.
@@ -315,8 +314,7 @@ pub struct BugReport {
 
 /// Puts in every bug in turn, and lets customers live until one finds it.
 pub fn run(customers_max: u64) -> Vec<BugReport> {
-    let is_found =
-        |bug, seed: &u64| catch_unwind(AssertUnwindSafe(|| live(*seed, Some(bug)))).is_err_and(is_failed_assertion);
+    let is_found = |bug, seed: &u64| fails_an_assertion(|| drop(live(*seed, Some(bug))));
     let caught = |bug: &'static InjectedBug| {
         let found = (0..customers_max).find(|seed| is_found(bug, seed));
         BugReport { name: bug.name, after: found.map(|seed| seed + 1) }
@@ -324,32 +322,9 @@ pub fn run(customers_max: u64) -> Vec<BugReport> {
     BUGS.iter().map(caught).collect()
 }
 
-/// Whether a panic comes from a check. Any other crash, such as an `unwrap` or an overflow, has not found the bug.
-fn is_failed_assertion(panic: Box<dyn Any + Send>) -> bool {
-    let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    message.is_some_and(|message| message.starts_with("assertion "))
-}
-
 impl fmt::Display for BugReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let after = self.after.map_or("never".to_owned(), |after| after.to_string());
         write!(f, "{:<55} | {after:>12}", self.name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::hint::black_box;
-
-    use super::*;
-
-    #[test]
-    fn only_a_failed_assertion_finds_a_bug() {
-        let finds = |run: fn()| catch_unwind(run).is_err_and(is_failed_assertion);
-        assert!(finds(|| assert_eq!(black_box(1), 2, "the bills differ")));
-        assert!(finds(|| assert!(black_box(false))));
-        assert!(!finds(|| black_box(None).expect("a bill")));
-        assert!(!finds(|| _ = black_box(u8::MAX) + 1));
-        assert!(!finds(|| ()));
     }
 }

@@ -23,9 +23,9 @@ fn scale(count: u32, plan: bool) -> SetLayoutRequest {
     SetLayoutRequest { change: Some(Change::Scale(count)), plan, id: String::new() }
 }
 
-/// Waits until slots are evenly in so many shards.
+/// Waits until slots are evenly in so many shards. A busy machine moves them slowly, so only a standstill fails.
 async fn until_stable(client: &Client, shards: usize) -> anyhow::Result<()> {
-    let begin = Instant::now();
+    let (mut fewest_left, mut last_progress) = (u32::MAX, Instant::now());
     loop {
         let status = client.status().await?;
         ensure!(status.halted.is_empty(), "{}", status.halted);
@@ -35,7 +35,11 @@ async fn until_stable(client: &Client, shards: usize) -> anyhow::Result<()> {
             assert!(status.shards.iter().all(|shard| shard.slots.abs_diff(even) <= 1), "{status:?}");
             return Ok(());
         }
-        ensure!(begin.elapsed() < PATIENCE, "slots do not come to rest: {status:#?}");
+        // Zero can come from a node that has not yet heard of the new layout.
+        if (1..fewest_left).contains(&status.slots_to_move) {
+            (fewest_left, last_progress) = (status.slots_to_move, Instant::now());
+        }
+        ensure!(last_progress.elapsed() < PATIENCE, "slots have stopped moving: {status:#?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

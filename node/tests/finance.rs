@@ -1,4 +1,4 @@
-//! Runs the tests of `tests/finance` against this build: Stripe, email, bank files, receivables reports and sellers.
+//! Runs the tests of `tests/finance` against this build: Stripe, email, bank files, reports, sellers and changes.
 
 #[path = "python/unittest.rs"]
 mod unittest;
@@ -35,4 +35,14 @@ fn sellers_earn_what_buyers_pay() {
 #[test]
 fn sellers_serve_themselves() {
     run("test_seller_access");
+}
+
+#[test]
+fn simultaneous_changes_are_kept_and_previews_match() {
+    run("test_changes");
+}
+
+#[test]
+fn prices_change_on_their_dates() {
+    run("test_dated_prices");
 }

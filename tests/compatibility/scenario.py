@@ -226,6 +226,7 @@ class Scenario:
             "customers end umbrella --on 2025-09-11",
             "customers show umbrella",
             "customers delete umbrella",
+            "catalogue set-price simple bytes --from 2030-01 --tier :2 --dry-run",
             "payments reconcile",
             "cluster describe",
             "accounts export --customer acme --out moved",
@@ -233,7 +234,8 @@ class Scenario:
             self.step(line, (0, 2, 3))
         quickstart = ROOT / "examples/quickstart"
         self.step(f"simulate -f {quickstart} --usage {quickstart}/usage.jsonl --cycle 2026-09")
-        self.step(f"diff -f {quickstart}", (2,))
+        # It lists the differences and, from 0.3.0 on, also fails, because acme cannot change its catalogue.
+        self.step(f"diff -f {quickstart}", (1, 2))
         self.step("doctor --data-dir unused --listen 127.0.0.1:0", (0, 3))
 
 

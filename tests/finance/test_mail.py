@@ -104,6 +104,20 @@ class MailTest(ShopTest):
         # Three invoices, three receipts, a credit note and a reminder.
         self.assertEqual(len(self.inbox.mails), 8, self.inbox.subjects())
 
+    def test_a_token_that_may_not_create_links_cannot_redirect_them(self):
+        self.shop.open()
+        self.shop.sign_up("acme")
+        token = self.shop.json("token create signups --role billing --document Hierarchy")["text"]
+        for request, body, status in [
+            ("POST /v1/customers/acme/links", {}, 403),
+            ("PATCH /v1/customers/acme/profile", {"email": "other@example.org"}, 403),
+            ("PUT /v1/mail/failures/evt_1_1_1", {}, 403),
+            ("PATCH /v1/customers/acme/profile", {"name": "Acme AG", "email": "acme@example.com"}, 200),
+        ]:
+            self.assertEqual(self.shop.call(request, token, body)[0], status, request)
+        self.shop.call("POST /v1/signups", token, {"customer": "acme", "email": "other@example.org", "close": "manual"})
+        self.assertEqual(self.shop.request("GET /v1/customers/acme/profile")["email"], "acme@example.com")
+
     def test_an_import_causes_one_reminder_for_the_whole_balance(self):
         self.shop.open()
         self.shop.sign_up("late")

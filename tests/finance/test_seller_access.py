@@ -98,9 +98,10 @@ class SellerAccessTest(MarketTest):
         for answer in send(token, service="db", usage_type="queries") + send(token, service="api", usage_type="calls"):
             self.assertIn("may send usage only for service cdn", answer)
         self.assertNotIn("queries", send(token, service="cdn", usage_type="typo")[1])
-        wide = shop.json("token create wide --role producer --service '*'")["text"]
-        for answer in send(wide, account="cdnco", service="marketplace", usage_type="proceeds"):
-            self.assertIn("Reckoner counts them when buyers pay", answer)
+        for options in ("wide --service '*'", "unrestricted"):
+            wide = shop.json(f"token create {options} --role producer")["text"]
+            for answer in send(wide, account="cdnco", service="marketplace", usage_type="proceeds"):
+                self.assertIn("Reckoner counts them when buyers pay", answer)
         self.assertEqual((self.used(), self.used("cdnco")), ({}, {}))
 
         # Both sellers use the same ids.

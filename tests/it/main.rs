@@ -3,6 +3,7 @@
 mod account_moves;
 mod backup;
 mod bank;
+mod changes;
 mod clocks;
 mod customers;
 mod damage;

@@ -8,15 +8,19 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use prost::Message as _;
 use reckoner_client::client::Client;
 use reckoner_client::files::standard::IMPORT_ROWS_MAX;
 use reckoner_client::proto::{
-    CustomerRow, GetUsageRequest, ImportRequest, PushRowsRequest, ReceiveRequest, UsageRow, VerdictKind,
+    CustomerRow, GetUsageRequest, ImportRequest, LoadCountersRequest, PushRowsRequest, ReceiveRequest, UsageRow,
+    VerdictKind,
 };
 use reckoner_node::base::clock::{Clock as _, SystemClock};
 use reckoner_node::local;
+use reckoner_shard::base::formats::ARCHIVE;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::wire_state::{Archive, ArchivedSeries, CounterCell, Dimensions};
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::bill_run::parts;
@@ -165,7 +169,7 @@ impl Market {
     }
 
     /// Collected sales count in the cycle that runs today, which cannot be closed. So that each bill run has the
-    /// sellers' statements, their two counters are sent as usage.
+    /// sellers' statements, their two counters are loaded as in a migration.
     async fn push(&self, cycle: CycleId, month: u32) -> Result<()> {
         let row = |account: String, (service, usage_type, region): (&str, &str, &str), quantity: String| UsageRow {
             id: format!("{month}/{account}/{service}/{usage_type}/{region}"),
@@ -186,10 +190,10 @@ impl Market {
             let bought = |seller| row(format!("c{number}"), (&format!("p{seller}"), "units", ""), SALE.to_string());
             own.chain(self.seller_of(number).map(bought))
         };
-        let of_seller = |own| {
-            ["proceeds", "commission"].map(|kind| row(format!("s{own}"), ("marketplace", kind, ""), "1000".into()))
-        };
-        let rows = (0..self.options.customers).flat_map(of_customer).chain((0..self.sellers()).flat_map(of_seller));
+        for seller in 0..self.sellers() {
+            self.client.load_counters(earnings(format!("s{seller}"), cycle)).await?;
+        }
+        let rows = (0..self.options.customers).flat_map(of_customer);
 
         let send = async |rows| {
             let reply =
@@ -255,4 +259,19 @@ impl Market {
         work.await?;
         Ok(seconds()? - before)
     }
+}
+
+/// Proceeds and a commission base of 1,000 each.
+fn earnings(seller: String, cycle: CycleId) -> LoadCountersRequest {
+    let zigzag = 2 * 1_000 * Money::ONE.0 as u64;
+    let series = ["proceeds", "commission"].map(|meter| ArchivedSeries {
+        account: seller.clone(),
+        dimensions: Some(Dimensions { service: "marketplace".into(), usage_type: meter.into(), ..Default::default() }),
+        meter: meter.to_owned(),
+        cells: vec![CounterCell { low: zigzag, records: 1, ..CounterCell::default() }],
+        observations: Vec::new(),
+    });
+    let archive =
+        Archive { format: ARCHIVE.newest, root: seller.clone(), cycle: cycle.ordinal(), series: series.into() };
+    LoadCountersRequest { customer: seller, archive: archive.encode_to_vec().into(), replace: false }
 }

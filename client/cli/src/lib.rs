@@ -158,8 +158,12 @@ impl Globals {
 // The verbs. No doc comment, as above.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Validate catalogues, plans, hierarchies and contracts offline
+    /// `validate` without further options, for programs that build a command themselves.
+    #[command(skip)]
     Validate(documents::Files),
+    /// Validate catalogues, plans, hierarchies and contracts, offline or against the cluster
+    #[command(name = "validate")]
+    ValidateFiles(customers::validate::ValidateArguments),
     /// `apply` without further options, for programs that build a command themselves.
     #[command(skip)]
     Apply(documents::Files),
@@ -304,6 +308,7 @@ async fn dispatch(command: Command, globals: &Globals) -> Exit {
     let is_status = matches!(command, Command::Cluster(cluster::ClusterCommand::Status { .. }));
     let result = match command {
         Command::Validate(files) => documents::validate(&files, &out),
+        Command::ValidateFiles(arguments) => customers::validate::run(&arguments, globals, &out).await,
         Command::Apply(files) => documents::apply(&files, globals, &out).await,
         Command::ApplyFiles(arguments) => customers::partition::apply(&arguments, globals, &out).await,
         Command::Diff(files) => diff::run(&files, globals, &out).await,

@@ -122,6 +122,7 @@ fn read_documents(source: &Arc<Source>, is_wanted: fn(&Node) -> bool) -> (Vec<So
 }
 
 /// One document that may leave out what its reader knows already, such as its kind.
+#[derive(Clone)]
 pub struct Draft {
     source: Arc<Source>,
     pub(super) node: Node,

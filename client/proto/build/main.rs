@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 23] = [
+const FILES: [&str; 24] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -20,6 +20,7 @@ const FILES: [&str; 23] = [
     "summaries.proto",
     "catalogue.proto",
     "documents.proto",
+    "changes.proto",
     "profiles.proto",
     "cluster.proto",
     "access.proto",

@@ -6,6 +6,7 @@ mod amendments;
 mod ask;
 mod calls;
 mod catalogues;
+mod changes;
 mod events;
 mod invoices;
 mod migration;
@@ -477,7 +478,8 @@ impl Client {
         self.ask(Target::Any, rpc::cluster::CHECK_SHARDS, request).await
     }
 
-    /// Starts a job that applies documents; the same id again is the same job.
+    /// Starts a job that applies complete documents; the same id again is the same job. Use [`Client::submit`] for
+    /// plans, shared contracts and tax rates.
     pub async fn apply(&self, job: &str, documents: Vec<proto::Document>) -> Result<proto::ApplyReply, Error> {
         let request = proto::ApplyRequest { job: job.to_owned(), documents };
         self.ask(Target::Any, rpc::documents::APPLY, request).await

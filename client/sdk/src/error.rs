@@ -125,6 +125,12 @@ impl Error {
         Error::Invalid { message: format!("{}: {}", code_word(status.code()), cause(status)) }
     }
 
+    /// Whether the node lacks the call, because it runs an older release.
+    #[doc(hidden)]
+    pub fn is_unknown_call(&self) -> bool {
+        matches!(self, Error::Invalid { message } if message.starts_with(&code_word(Code::Unimplemented)))
+    }
+
     /// Reads a failure inside a stream.
     pub fn from_failure(failure: proto::Failure) -> Error {
         if !failure.retryable {

@@ -1,6 +1,5 @@
-//! Plans travel in their catalogue. So before documents are applied, a plan that comes alone gets the newest version of
-//! its catalogue from the cluster, and a catalogue gets the plans that the cluster has of it. Shared contracts
-//! and tax rates are treated like plans.
+//! Completes plans, shared contracts and tax rates with the newest version of their catalogue, for local checks and
+//! simulations. [`Client::submit`] leaves the merge to the cluster, which keeps simultaneous changes.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +10,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::source::catalogue_history::{CatalogueHistory, has_same_prices};
 use crate::source::document::{Document, SourceDocument, join_plans};
 
 impl Client {
@@ -66,32 +66,12 @@ impl Client {
 /// Gives a version the plans of the newest that it does not state itself. Where only plans are new, it comes into force
 /// with the month of the first of them, or at once. Answers whether it is different now.
 fn follow(own: &mut CatalogueDocument, newest: &CatalogueDocument, month: CycleId) -> bool {
-    if [&*own, newest].iter().all(|one| one.plans.is_empty() && one.shared.is_empty()) {
+    if own.effective < newest.effective && !has_same_prices(own, newest) {
         return false;
     }
-    let bare = |document: &CatalogueDocument| CatalogueDocument {
-        plans: Vec::new(),
-        shared: Vec::new(),
-        effective: CycleId::FIRST,
-        ..document.clone()
-    };
-    let has_same_prices = own.effective <= newest.effective && bare(own) == bare(newest);
-    if own.effective < newest.effective && !has_same_prices {
-        return false;
-    }
-
-    let before = own.clone();
-    let new_plans = own.plans.iter().filter(|plan| !newest.plans.contains(plan)).map(|plan| plan.effective.cycle());
-    let new_terms = own.shared.iter().filter(|terms| !newest.shared.contains(terms)).map(|terms| terms.effective);
-    let first_new = new_plans.chain(new_terms).min();
-    let is_stated = |name: &str, from| before.plans.iter().any(|plan| (&*plan.name, plan.effective) == (name, from));
-    own.plans.extend(newest.plans.iter().filter(|plan| !is_stated(&plan.name, plan.effective)).cloned());
-    own.plans.sort_by(|one, other| (&one.name, one.effective).cmp(&(&other.name, other.effective)));
-    let unstated = newest.shared.iter().filter(|terms| before.shared.iter().all(|own| own.key() != terms.key()));
-    own.shared.extend(unstated.cloned());
-    own.shared.sort_by(|one, other| one.key().cmp(&other.key()));
-    if has_same_prices {
-        own.effective = first_new.map_or(newest.effective, |first| first.min(month).max(newest.effective));
-    }
-    *own != before
+    let has_parts = [&*own, newest].iter().any(|version| !version.plans.is_empty() || !version.shared.is_empty());
+    let mut history = CatalogueHistory { versions: [(newest.effective, newest.clone())].into(), month, usage: None };
+    history.put_version(own.clone());
+    let merged = history.versions.into_values().next_back().filter(|merged| has_parts && merged != own);
+    merged.map(|merged| *own = merged).is_some()
 }

@@ -944,6 +944,8 @@ export interface JobReply {
   steps: Array<JobStep>;
   /** The job's ID. */
   job: string;
+  /** Effects of the documents that you might not intend, such as a new price for usage that is already counted. */
+  warnings: Array<string>;
 }
 
 /** A page of the payers that the documents apply to. */
@@ -1089,6 +1091,8 @@ export interface ListAccountsReply {
   accounts: Array<Account>;
   /** The token for requesting the next page. Empty on the last page. */
   next_page_token: string;
+  /** The ETag of the customer's documents, for an `if-match` header. Only the first page for one customer has it. */
+  etag?: string;
 }
 
 /** An account's membership in one hierarchy. */
@@ -1171,6 +1175,8 @@ export interface DocumentsReply {
    * credit note was issued.
    */
   refunds: Array<PostedBefore>;
+  /** The ETag of the customer's documents, for an `if-match` header. Absent if the request names a billing cycle. */
+  etag?: string;
 }
 
 /** A summary of one catalogue version. */
@@ -1203,6 +1209,24 @@ export interface ShowCatalogueReply {
   version?: CatalogueVersion;
   /** The catalogue document, as canonical JSON. */
   document: unknown;
+  /** The ETag for an `if-match` header. It changes whenever any version of the catalogue is applied. */
+  etag?: string;
+}
+
+/** The result of a check that passed. */
+export interface CheckReply {
+  /** Effects of the documents that you might not intend. */
+  warnings: Array<string>;
+}
+
+/** One tier of a price. */
+export interface PriceTierInput {
+  /** Decimal quantity at which the tier ends. Omit it in the last tier. */
+  up_to?: Quantity;
+  /** Decimal rate for each unit in the tier. */
+  rate?: Quantity;
+  /** Decimal fee for reaching the tier. */
+  flat?: Quantity;
 }
 
 /** A customer's legal and contact details. A field that is not set is empty. */
@@ -1223,6 +1247,8 @@ export interface CustomerProfile {
   language: string;
   /** Your own data, as a JSON object with string values. */
   metadata: unknown;
+  /** The ETag for an `if-match` header. Present only when you retrieve the profile. */
+  etag?: string;
 }
 
 /** The result of a sign-up or a profile change. */
@@ -3042,6 +3068,35 @@ export class Api {
   /** @deprecated Use `documentsListCatalogueVersions`. */
   documentsListCatalogues2(...parameters: Parameters<Api["documentsListCatalogueVersions"]>): ReturnType<Api["documentsListCatalogueVersions"]> {
     return this.documentsListCatalogueVersions(...parameters);
+  }
+
+  /**
+   * Runs every check that applying JSON or YAML documents would run, and returns the same error. Nothing is
+   * applied. Roles: billing.
+   */
+  async changesCheckText(documents: Documents): Promise<CheckReply> {
+    return this.#call({ verb: "POST", path: path`/v1/documents/check`, body: documents, mediaType: "application/json" });
+  }
+
+  /**
+   * Changes one price from a day or from a billing cycle. Scheduled catalogue versions get the new price too,
+   * unless they set their own. Roles: billing.
+   */
+  async changesSetPrice(name: string | number, options: {
+    /** The ID of a SKU, or the ID of a price that several SKUs share. */
+    sku: string;
+    /** The first day of the new price, such as `2026-09-16`, or its first billing cycle, such as `2026-10`. */
+    from: string;
+    /** Decimal rate, for a charge model without tiers. */
+    rate?: Quantity;
+    /** The tiers in ascending order, for a charge model with tiers. */
+    tiers?: Array<PriceTierInput>;
+    /** If true, the change is only checked, and the response has the state `planned`. */
+    dry_run?: boolean;
+    /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
+    job?: string;
+  }): Promise<JobReply> {
+    return this.#call({ verb: "POST", path: path`/v1/catalogues/${name}/price-changes`, body: options });
   }
 
   /**

@@ -488,6 +488,7 @@ fn share(
         text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
         backfill_turns: tokio::sync::Semaphore::new(crate::drive::admin::backfill::TURNS),
         machine: environment.machine,
+        injected_bug: environment.injected_bug,
         draws: Draws::new(environment.seed),
         fatal_error: environment.fatal_error,
         checks: AllChecks::default(),
@@ -503,9 +504,9 @@ fn share(
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,
     };
-    let (shards, routes, grouping, customer_locks) = Default::default();
+    let (shards, routes, grouping, customer_locks, job_queue) = Default::default();
     Ok((
-        Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping, customer_locks }),
+        Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping, customer_locks, job_queue }),
         environment.listener,
     ))
 }

@@ -47,7 +47,11 @@ impl Hierarchy {
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
-        Ok(Hierarchy {
+        Ok(self.with_accounts(accounts))
+    }
+
+    pub(super) fn with_accounts(&self, accounts: Vec<Account>) -> Hierarchy {
+        Hierarchy {
             root: self.root.clone(),
             catalogue: self.catalogue.clone(),
             interim: self.interim.clone(),
@@ -57,7 +61,7 @@ impl Hierarchy {
             groups: self.groups.clone(),
             accounts,
             ..*self
-        })
+        }
     }
 
     /// Takes an amended excerpt back. Nothing is copied but the accounts behind the first new one, which move up.

@@ -4,6 +4,7 @@
 pub mod directory;
 pub mod document;
 pub mod end_date;
+mod etag;
 pub mod excerpt;
 pub mod parts;
 mod single;

@@ -11,11 +11,18 @@ use std::fmt;
 /// Version 2 limits a refund by the gross amounts that later bills have paid back
 /// (`billing/adjustments/refund/charges.rs`), moves record ids to disk instead of dropping them
 /// (`machine/metering/sealing.rs`), and closes plain customers on any terms with the general fold
-/// (`machine/plain/plain_fold.rs`). Version 3 behaves like version 2.
+/// (`machine/plain/plain_fold.rs`).
+///
+/// Version 3 accepts dated prices in closed cycles and before scheduled versions (`machine/customers/catalogues.rs`),
+/// has conditional changes (`machine/customers/etags.rs`), and restricts marketplace usage
+/// (`machine/metering/seller_limits.rs`).
 pub const MACHINE_VERSION: u32 = 3;
 
 /// The machine version of release 0.2.0.
 pub const SECOND_MACHINE: u32 = 2;
+
+/// The machine version of release 0.3.0.
+pub const THIRD_MACHINE: u32 = 3;
 
 /// The versions of one encoding that released programs have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -58,10 +58,12 @@ pub enum Reason {
     Unbillable = 54,
     // The cluster.
     InUse = 51,
+    /// A change names another version of its document than the current one.
+    PreconditionFailed = 55,
 }
 
 impl Reason {
-    const ALL: [Reason; 41] = [
+    const ALL: [Reason; 42] = [
         Reason::UnknownAccount,
         Reason::UnknownMeter,
         Reason::UnknownAttribute,
@@ -103,6 +105,7 @@ impl Reason {
         Reason::CatalogueChanging,
         Reason::Unbillable,
         Reason::InUse,
+        Reason::PreconditionFailed,
     ];
 
     /// The stable number, for durable bytes.
@@ -138,7 +141,7 @@ impl Reason {
             | NumberTooOld | StaleEpoch | UnknownEpoch | ProducerKind | ProducerMismatch | Malformed
             | BatchTooLarge | CycleRunning | CycleClosed | CycleNotOpen | UnknownCustomer | UnknownCatalogue
             | EffectiveTooEarly | VersionConflict | InvalidDocument | NotFound | LimitReached | CloseOldestFirst
-            | HierarchyHalted | Unbillable | InUse => false,
+            | HierarchyHalted | Unbillable | InUse | PreconditionFailed => false,
         }
     }
 }

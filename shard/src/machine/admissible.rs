@@ -41,7 +41,7 @@ pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<
             let detail = "this command is internal to the shard leader and cannot be requested by a caller";
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
-        check_one(command, supports)
+        check_one(command.unconditional(), supports)
     })
 }
 
@@ -145,7 +145,7 @@ impl View {
     /// Checks the contracts among commands as a whole, which may take a second: on a worker, before they are proposed.
     /// Where they are applied only the beginning of it is repeated. What the machine refuses at once is left to it.
     pub fn check_contracts(&self, commands: &[Command], blobs: &dyn Blobs) -> Result<(), Refusal> {
-        let documents = commands.iter().filter_map(|command| match command {
+        let documents = commands.iter().filter_map(|command| match command.unconditional() {
             Command::PutContract { document, .. } | Command::AmendContract { document, .. } => {
                 serde_json::from_slice::<ContractDocument>(document).ok()
             }

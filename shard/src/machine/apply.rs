@@ -3,9 +3,11 @@
 use serde::Deserialize;
 
 use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, TransferStep, UsageNotes};
+use super::customers::catalogue_holds::Requirements;
 use super::customers::catalogues::needed_blob;
 use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, State};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, ShardId};
 use crate::base::refusal::{Reason, Refusal};
 use crate::placement::SLOTS;
@@ -123,17 +125,38 @@ impl State {
             Command::TakeOver(request) => self.take_over(request, generation),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::UpdateProfile { root, change } => self.update_profile(root, change),
+            Command::IfMatch { root, etags, command } => {
+                self.check_if_match(root, etags, command)?;
+                self.command(command, generation, effects)
+            }
             Command::ActivateCatalogue { name, version, hash, effective } => {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
                 let (version, not_for) = (*version, compiled.not_for.clone());
                 let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
                 self.activate_catalogue(name, version, effects)
             }
-            Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds: true } => {
+            Command::HoldCatalogue {
+                name,
+                hash,
+                effective,
+                stages,
+                not_for,
+                changed_meters,
+                waves,
+                changes_from,
+                holds: true,
+            } => {
                 let (hash, effective, not_for) = (*hash, *effective, not_for.clone());
                 // Its number follows once everybody can have it.
                 let version = CatalogueVersion { version: u64::MAX, hash, effective, not_for };
-                self.hold_catalogue(name, version, (*stages, waves), changed_meters)
+                let (stages, waves) = (*stages, *waves.clone());
+                let changes_from = changes_from.filter(|_| self.machine >= THIRD_MACHINE);
+                self.hold_catalogue(
+                    name,
+                    version,
+                    &Requirements { effective, stages, waves, changes_from },
+                    changed_meters,
+                )
             }
             Command::HoldCatalogue { hash, .. } => Ok(self.release_catalogue(hash)),
 
@@ -224,7 +247,7 @@ struct DocumentOwner {
 }
 
 /// The hierarchies that a command is of.
-fn roots_of_command(command: &Command) -> Vec<AccountId> {
+pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
     match command {
         Command::PutHierarchy { document, .. }
         | Command::PutContract { document, .. }
@@ -232,6 +255,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()
         }
         Command::Cut { root, .. }
+        | Command::IfMatch { root, .. }
         | Command::UpdateProfile { root, .. }
         | Command::RecallCycle { root, .. }
         | Command::StartBillingRun { root, .. }

@@ -71,6 +71,8 @@ pub enum Command {
         /// The meters that the version changes. They must have no usage from `effective` on.
         changed_meters: Vec<MeterId>,
         waves: Box<WaveChange>,
+        /// The version changes nothing before this day. From machine version 3 on.
+        changes_from: Option<Timestamp>,
         holds: bool,
     },
     /// A catalogue version governs cycles from `effective` on. Its compiled form is handed in beside the entry.
@@ -120,6 +122,26 @@ pub enum Command {
     ExpireIds { before: Timestamp },
     /// Gives slots the invoice numbers that the metadata group has reserved for their agreed bills.
     GrantNumbers(Reservations),
+    /// Executes `PutHierarchy`, `PutContract`, `AmendContract` or `UpdateProfile` only if the customer has one of the
+    /// comma-separated [ETags](super::etags). From machine version 3 on.
+    IfMatch { root: AccountId, etags: String, command: Box<Command> },
+}
+
+impl Command {
+    /// The command with a condition, unless `etags` is empty.
+    #[doc(hidden)]
+    pub fn if_match(self, root: &AccountId, etags: &str) -> Command {
+        match etags {
+            "" => self,
+            _ => Command::IfMatch { root: root.clone(), etags: etags.to_owned(), command: Box::new(self) },
+        }
+    }
+
+    /// The command without its condition.
+    #[doc(hidden)]
+    pub fn unconditional(&self) -> &Command {
+        if let Command::IfMatch { command, .. } = self { command } else { self }
+    }
 }
 
 /// What the leader adds to a batch of usage, since machine version 2.

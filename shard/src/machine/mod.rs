@@ -12,7 +12,7 @@ mod receivables;
 #[cfg(test)]
 mod tests;
 
-pub use customers::{amendment, catalogues, enrolment, hierarchies, profiles, roots};
+pub use customers::{amendment, catalogues, enrolment, etags, hierarchies, profiles, roots};
 pub use encoding::{codec, snapshot, wire, wire_pages, wire_plain, wire_state};
 pub use invoicing::{archive, billing_runs, contents, cycles, due, fold_source, history};
 pub use metering::{epochs, ingest, producers, sealing};
@@ -28,6 +28,8 @@ pub mod halted;
 pub mod limits;
 pub mod numbering;
 pub mod offboarding;
+#[doc(hidden)]
+pub mod preview;
 pub mod query;
 pub mod simulate;
 pub mod state;

@@ -227,8 +227,13 @@ impl SimulatedShard {
 
         let (name, hash, effective) = (catalogue.name.clone(), catalogue.hash, catalogue.effective);
         let (id, slot, stamp) = (ShardId(1), slot_of(hierarchy.root.as_str()), Timestamp(cycle.end().0 - 1));
-        let mut shard =
-            SimulatedShard { state: State::new(id), shelf: Shelf(Arc::new(catalogue)), slot, index: 0, stamp };
+        let mut shard = SimulatedShard {
+            state: State { is_simulation: true, ..State::new(id) },
+            shelf: Shelf(Arc::new(catalogue)),
+            slot,
+            index: 0,
+            stamp,
+        };
         let producer = ProducerId::new(BY_NUMBER).expect("a good name");
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
         shard.command(vec![

@@ -257,15 +257,22 @@ impl SlotData {
 
     /// A frozen copy that stays as it is now.
     fn freeze(&mut self) -> SlotData {
+        let tables = (self.series.freeze(), self.roots.freeze(), self.counters.freeze(), self.deduplication.freeze());
+        self.copy_with(tables)
+    }
+
+    /// A copy with these tables, which shares the memory of all others.
+    pub(super) fn copy_with(&self, tables: (SeriesTable, Roots, Counters, Deduplication)) -> SlotData {
+        let (series, roots, counters, deduplication) = tables;
         SlotData {
             slot: self.slot,
-            series: self.series.freeze(),
+            series,
             meters: self.meters.clone(),
             catalogues: self.catalogues.clone(),
-            roots: self.roots.freeze(),
+            roots,
             customer_profiles: self.customer_profiles.clone(),
-            counters: self.counters.freeze(),
-            deduplication: self.deduplication.freeze(),
+            counters,
+            deduplication,
             last_totals: self.last_totals.clone(),
             homes: self.homes.clone(),
             directory: self.directory.clone(),
@@ -328,7 +335,10 @@ pub(super) struct LiveSlot {
 
 impl LiveSlot {
     pub fn new(data: SlotData) -> LiveSlot {
-        let series_index = data.series.build_index();
+        LiveSlot::with_index(data.series.build_index(), data)
+    }
+
+    pub fn with_index(series_index: SeriesIndex, data: SlotData) -> LiveSlot {
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
         let opens = (0..data.roots.len() as u32).map(|number| data.roots[number].open_ordinal()).collect();
         let due = Timetable::new(&data.roots);
@@ -403,6 +413,8 @@ pub struct State {
     pub(super) machine: u32,
     /// The newest version that may be raised to. Not part of the state proper.
     pub(super) supports: u32,
+    /// An offline simulation pays nobody, so it takes a seller's proceeds as usage. Not part of the state proper.
+    pub(super) is_simulation: bool,
     /// Counts the ids of machine version 1.
     pub(super) id_memory: IdShares,
     pub(super) queue_sizes: QueueSizes,
@@ -439,6 +451,7 @@ impl State {
             is_loaded: false,
             machine: FIRST_MACHINE,
             supports: MACHINE_VERSION,
+            is_simulation: false,
             id_memory: IdShares::default(),
             queue_sizes: QueueSizes::default(),
             id_runs: Arc::default(),

@@ -19,7 +19,7 @@ impl Catalogue {
     /// Whether this version is `base` with more SKUs, and the prices and service names for them.
     pub fn extends(&self, base: &Catalogue) -> bool {
         let (own, known) = (&self.fingerprint, &base.fingerprint);
-        own.rest == known.rest
+        (own.plans, own.rest) == (known.plans, known.rest)
             && self.skus().len() > base.skus().len()
             && known.entries.iter().all(|entry| own.entries.binary_search(entry).is_ok())
     }

@@ -9,6 +9,7 @@ use super::document::CatalogueDocument;
 pub(super) struct Fingerprint {
     /// One hash for each SKU, price and service name, sorted.
     pub entries: Vec<u128>,
+    pub plans: u128,
     /// The hash of everything else that can affect a bill's amounts.
     pub rest: u128,
 }
@@ -43,10 +44,9 @@ impl Fingerprint {
         entries.sort_unstable();
         let sellers = Vec::from_iter(services.iter().filter_map(|own| Some((&own.id, own.seller.as_ref()?))));
         let rest = hash(&(
-            sellers, name, currency, not_for, rounding, stages, meters, zones, pools, fees, plans, shared, issuer,
-            terms,
+            sellers, name, currency, not_for, rounding, stages, meters, zones, pools, fees, shared, issuer, terms,
         ));
-        Fingerprint { entries, rest }
+        Fingerprint { entries, plans: hash(plans), rest }
     }
 }
 

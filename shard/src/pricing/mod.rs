@@ -17,6 +17,7 @@ mod compile_record;
 mod compile_sellers;
 mod compile_trial;
 mod cross;
+mod dated;
 pub mod document;
 pub mod document_fee;
 pub mod document_hours;

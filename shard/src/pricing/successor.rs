@@ -36,6 +36,18 @@ impl Catalogue {
         ))
     }
 
+    /// Why `next` cannot replace this version, as far as plans and shared terms are concerned. Their history must match
+    /// either this version or the one that applies to the `previous` cycle, which may have just been changed.
+    #[doc(hidden)]
+    pub fn history_conflict(&self, next: &Catalogue, previous: Option<&Catalogue>) -> Option<String> {
+        let conflict = |before: &Catalogue, from: CycleId| {
+            let of_plans = before.plans_conflict(&next.plan_versions(), from);
+            of_plans.or_else(|| super::shared_terms::conflict(&before.shared, &next.shared, from))
+        };
+        let follows_previous = previous.is_some_and(|previous| conflict(previous, next.effective).is_none());
+        conflict(self, if follows_previous { CycleId::FIRST } else { next.effective })
+    }
+
     /// The versions of plans that have begun by a time, and that a later catalogue changes or drops. They may have been
     /// invoiced already, also in a cycle that is not closed.
     pub fn check_begun_plans(&self, next: &Catalogue, now: Timestamp) -> Vec<Problem> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub const CHUNK: usize = 256;
 const SHIFT: u32 = CHUNK.trailing_zeros();
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Chunk<T> {
     /// Only here.
     Owned(Vec<T>),
@@ -63,7 +63,7 @@ pub fn push_within<T>(items: &mut Vec<T>, item: T) {
 }
 
 /// A vector in chunks. Dense where it only ever grows by `push`; sparse where whole chunks are left empty.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Chunks<T> {
     chunks: Vec<Chunk<T>>,
 }

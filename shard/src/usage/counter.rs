@@ -85,7 +85,7 @@ impl CounterCell {
 }
 
 /// The cells of one cycle of every hierarchy that has its cycle here.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Lane {
     /// By series number. A chunk without a counted record is absent.
     pub(super) cells: Chunks<CounterCell>,
@@ -356,7 +356,7 @@ fn too_large(quantity: i128, ceiling: i128) -> Refusal {
 }
 
 /// All counters of one slot.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Counters {
     /// By cycle ordinal modulo [`LANES`].
     pub lanes: [Lane; LANES],

@@ -48,6 +48,10 @@ impl LastTotals {
         self.entries.get(key).copied()
     }
 
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
     pub fn is_full(&self) -> bool {
         self.count >= LAST_TOTALS_MAX
     }

@@ -2,6 +2,7 @@
 //! slot. Every string is kept once; what a series counted lives in [`super::counter`].
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -155,7 +156,7 @@ pub struct MeteredDimensions {
 }
 
 /// The table of one slot: numbers to names.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SeriesTable {
     /// Drawn by the leader of the entry that made the table; 0 = no table yet.
     pub generation: u32,
@@ -170,12 +171,19 @@ pub struct SeriesIndex {
     accounts: HashTable<u32>,
     rows: HashTable<u32>,
     metrics: HashTable<u32>,
+    /// The number of series by member and meter, for members that have [`SERIES_PER_ACCOUNT_MAX`] or more.
+    full_members: BTreeMap<u32, BTreeMap<u16, u32>>,
 }
 
 impl SeriesIndex {
     /// Without entries, and with room for so many members.
     pub fn with_room(members: usize) -> SeriesIndex {
         SeriesIndex { accounts: HashTable::with_capacity(members), ..SeriesIndex::default() }
+    }
+
+    /// The number of series on each meter, if the member has [`SERIES_PER_ACCOUNT_MAX`] or more in all.
+    pub(crate) fn series_by_meter(&self, member: u32) -> impl Iterator<Item = (&u16, &u32)> {
+        self.full_members.get(&member).into_iter().flatten()
     }
 
     /// Accounts and sets of dimensions.
@@ -357,7 +365,18 @@ impl SeriesTable {
             series if series == CHAIN_MAX + 1 => self.series_of(member).for_each(|own| self.index_row(index, own)),
             _ => self.index_row(index, number),
         }
+        match self.members[member as usize].series {
+            ..SERIES_PER_ACCOUNT_MAX => (),
+            SERIES_PER_ACCOUNT_MAX => self.series_of(member).for_each(|series| self.count_by_meter(index, series)),
+            _ => self.count_by_meter(index, number),
+        }
         number
+    }
+
+    fn count_by_meter(&self, index: &mut SeriesIndex, series: u32) {
+        let row = &self.rows[series as usize];
+        let meter = self.metrics[row.metric as usize].meter;
+        *index.full_members.entry(row.member).or_default().entry(meter).or_default() += 1;
     }
 
     /// The same without its look-up, for a table whose look-ups are built afterwards.
@@ -384,6 +403,9 @@ impl SeriesTable {
             self.index_member(&mut index, number);
             if self.members[number as usize].series > CHAIN_MAX {
                 self.series_of(number).for_each(|own| self.index_row(&mut index, own));
+            }
+            if self.members[number as usize].series >= SERIES_PER_ACCOUNT_MAX {
+                self.series_of(number).for_each(|series| self.count_by_meter(&mut index, series));
             }
         }
         for number in 0..self.metrics.len() as u32 {

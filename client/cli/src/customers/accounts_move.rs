@@ -12,6 +12,7 @@ use reckoner_shard::placement::slot_of;
 use serde::Serialize;
 
 use super::documents::wait;
+use super::preview;
 use crate::output::{Out, shell_word};
 use crate::{Exit, Globals};
 
@@ -34,7 +35,7 @@ pub struct MoveArguments {
     /// Billing group of the new customer that the moved account joins
     #[arg(long, value_name = "GROUP")]
     pub group: Option<GroupName>,
-    /// Preview the move without applying it. Exits with 2 if the account would move
+    /// Check the move without applying it. Exits with 2 if the account would move, and with 1 if it cannot
     #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
     /// Move the account and wait until the move has finished
@@ -71,7 +72,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
         return Err(Error::invalid(message));
     };
 
-    // With `--plan`, or with nothing to change, the command only reports.
+    // With nothing to change, the command only reports.
     let shards = (client.shard_of(slot_of(&from)).await?.0, client.shard_of(slot_of(to.as_str())).await?.0);
     let mut moved = MoveReport {
         account: account.to_string(),
@@ -82,10 +83,10 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
         to_shard: shards.1,
         applied: false,
     };
-    let changes = from != to.as_str();
-    if !changes || arguments.plan {
-        show(&moved, changes, out);
-        return Ok(if changes { Exit::Differences } else { Exit::Ok });
+    if from == to.as_str() {
+        show(&moved, out);
+        out.say("the account already belongs to that customer; nothing to change");
+        return Ok(Exit::Ok);
     }
 
     // The transfer runs as an apply job of one document.
@@ -101,6 +102,12 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let json = serde_json::to_vec(&transfer).map_err(|error| Error::invalid(error.to_string()))?;
     let source = format!("move of {account}");
     let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source };
+    if arguments.plan {
+        preview::ask(vec![document], &client).await?;
+        show(&moved, out);
+        out.say("nothing was changed; use --apply to move the account");
+        return Ok(Exit::Differences);
+    }
     let job = client.apply(&uuid::Uuid::now_v7().to_string(), vec![document]).await?.job;
 
     // The job continues in the cluster even if the wait times out.
@@ -110,7 +117,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
         return Err(Error::Refused { code: refusal.reason.clone(), detail: refusal.detail.clone() });
     }
     moved.applied = reply.state == "done";
-    show(&moved, true, out);
+    show(&moved, out);
     if !moved.applied {
         out.say(&format!(
             "the move continues in the background as job {job}; until the job finishes, usage of account '{account}' \
@@ -121,7 +128,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     Ok(Exit::Ok)
 }
 
-fn show(moved: &MoveReport, changes: bool, out: &Out) {
+fn show(moved: &MoveReport, out: &Out) {
     if out.is_json() {
         return out.json(moved);
     }
@@ -134,14 +141,7 @@ fn show(moved: &MoveReport, changes: bool, out: &Out) {
         moved.at.clone(),
     ];
     out.table(&["account", "from", "shard", "to", "shard", "at"], &[2, 4], vec![row]);
-    if !changes {
-        return out.say("the account already belongs to that customer; nothing to change");
-    }
     if !moved.applied {
-        out.say(
-            "nothing was changed; use --apply to move the account. The move fails if usage at or after the --at time \
-             is already recorded under the current customer",
-        );
         return;
     }
     out.say(&format!("usage from {} onwards is billed to customer '{}'", moved.at, moved.to));

@@ -1,4 +1,4 @@
-//! `catalogue list` and `catalogue show`; `catalogue import` has a file of its own.
+//! `catalogue list` and `catalogue show`; the other verbs have files of their own.
 
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
@@ -8,7 +8,7 @@ use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
-use super::import;
+use super::{import, set_price};
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, shell_word};
@@ -23,6 +23,8 @@ pub enum CatalogueCommand {
     Show(ShowArguments),
     /// Create a catalogue from a cloud provider's price list, and report the entries that cannot be imported
     Import(import::ImportArguments),
+    /// Change one price from a day or from a billing cycle
+    SetPrice(set_price::SetPriceArguments),
 }
 
 /// Arguments of `catalogue list`.
@@ -47,6 +49,7 @@ pub async fn run(command: CatalogueCommand, globals: &Globals, out: &Out) -> Res
     match command {
         CatalogueCommand::List(arguments) => list(&arguments, globals, out).await,
         CatalogueCommand::Show(arguments) => show(&arguments, globals, out).await,
+        CatalogueCommand::SetPrice(arguments) => set_price::run(arguments, globals, out).await,
         CatalogueCommand::Import(arguments) => import::run(&arguments, globals, out).await,
     }
 }

@@ -9,10 +9,9 @@ use reckoner_files::partition;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
+use reckoner_sdk::source::finding::Finding;
 use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::account::excerpt::nobody_to_change;
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::ContractDocument;
 use serde::Serialize;
@@ -21,6 +20,7 @@ use serde_json::Value;
 use super::counterparts::{complete, found};
 use super::documents::Files;
 use super::partition_drift::{Drift, drop_superseded};
+use super::preview;
 use crate::output::Out;
 use crate::{Exit, Globals};
 
@@ -63,7 +63,7 @@ struct CurrentDocument {
     own: bool,
 }
 
-/// Runs `diff`. Exit 2 where something differs.
+/// Runs `diff`. Exits with 2 if something differs, and with 1 if `apply` would reject the files.
 pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let Folder { mut documents, partition, findings } = read_folder(&expand(&files.files)?)?;
     out.findings(&findings);
@@ -74,11 +74,10 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     if partition.is_some() {
         drop_superseded(&mut documents);
     }
-    complete(&mut documents, &findings, &client, out).await?;
-    let mut rows = Vec::with_capacity(documents.len());
-    for placed in &documents {
-        rows.push(row(placed, &documents, &client).await?);
-    }
+    let (mut rows, missing) = compare(&documents, &findings, &client, out).await?;
+    let checked =
+        preview::check(if partition.is_some() || missing.is_empty() { &missing } else { &documents }, &client).await;
+    checked.iter().flatten().for_each(|warning| out.warn(warning));
     if let Some(own) = partition {
         let changes = Drift::of(&own, &client).await?.with_imports(&own, &client).await?.changes();
         let state = if changes.is_empty() { State::Same } else { State::Differs };
@@ -88,7 +87,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     let exit = if differs { Exit::Differences } else { Exit::Ok };
     if out.is_json() {
         out.json(&DiffReport { differs, documents: rows });
-        return Ok(exit);
+        return checked.map(|_| exit);
     }
     for row in &rows {
         let against = row.against.as_ref().map_or_else(String::new, |against| format!(" ({against})"));
@@ -105,6 +104,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
             out.line(&format!("  {change}"));
         }
     }
+    checked?;
     if differs {
         out.next("run 'reckoner apply' with the same files");
     }
@@ -131,27 +131,67 @@ fn as_stored(document: &HierarchyDocument, known: Option<&[u8]>) -> HierarchyDoc
     own
 }
 
-/// Refuses a partial document as `apply` would. Where the files have its whole hierarchy too, that may come first.
-fn check_partial(document: &HierarchyDocument, known: Option<&[u8]>, all: &[SourceDocument]) -> Result<(), Refusal> {
-    let is_whole = |other: &SourceDocument| matches!(&other.document, Document::Hierarchy(own) if own.root == document.root && !own.partial);
-    if !document.partial || all.iter().any(is_whole) {
-        return Ok(());
-    }
-    let known = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?);
-    known.map_or(Ok(()), |known| Hierarchy::create(&known).excerpt(document).map(drop))
-}
-
-/// Whether the cluster already has a document.
-pub(super) async fn is_applied(
-    placed: &SourceDocument,
-    all: &[SourceDocument],
+/// The documents that the cluster lacks.
+pub(super) async fn missing(
+    documents: &[SourceDocument],
+    findings: &[Finding],
     client: &Client,
-) -> Result<bool, Error> {
-    Ok(row(placed, all, client).await?.state == State::Same)
+    out: &Out,
+) -> Result<Vec<SourceDocument>, Error> {
+    Ok(compare(documents, findings, client, out).await?.1)
 }
 
-async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -> Result<Row, Error> {
-    let (known, own) = match &placed.document {
+/// A row for each document as the cluster would store it, and the documents of the rows that differ.
+async fn compare(
+    documents: &[SourceDocument],
+    findings: &[Finding],
+    client: &Client,
+    out: &Out,
+) -> Result<(Vec<Row>, Vec<SourceDocument>), Error> {
+    let mut completed = documents.to_vec();
+    complete(&mut completed, findings, client, out).await?;
+    let mut merged = preview::merged_catalogues(documents, client).await?;
+    let (mut rows, mut missing) = (Vec::new(), Vec::new());
+    for placed in &completed {
+        let file = &placed.source.name;
+        let row = match (&placed.document, &mut merged) {
+            (Document::Catalogue(stated), Some(merged)) => {
+                match merged
+                    .iter()
+                    .position(|version| (&version.name, version.effective) == (&stated.name, stated.effective))
+                {
+                    Some(at) => row(&Document::Catalogue(merged.remove(at).into()), file, client).await?,
+                    None => {
+                        Row { state: State::Same, changes: Vec::new(), ..row(&placed.document, file, client).await? }
+                    }
+                }
+            }
+            (document, _) => row(document, file, client).await?,
+        };
+        missing.extend((row.state != State::Same && row.kind != "Catalogue").then(|| placed.clone()));
+        rows.push(row);
+    }
+
+    // A change can also reach versions that no file states.
+    for version in merged.into_iter().flatten() {
+        let of_catalogue = rows.iter().find(|row| row.kind == "Catalogue" && row.name == version.name.as_str());
+        let file = of_catalogue.map(|row| row.file.clone()).unwrap_or_default();
+        rows.extend(
+            Some(row(&Document::Catalogue(version.into()), &file, client).await?)
+                .filter(|row| row.state != State::Same),
+        );
+    }
+    let differs =
+        |name: &str| rows.iter().any(|row| row.kind == "Catalogue" && row.name == name && row.state != State::Same);
+    missing.splice(
+        ..0,
+        documents.iter().filter(|placed| preview::catalogue_of(&placed.document).is_some_and(differs)).cloned(),
+    );
+    Ok((rows, missing))
+}
+
+async fn row(stated: &Document, file: &str, client: &Client) -> Result<Row, Error> {
+    let (known, own) = match stated {
         Document::Catalogue(document) => {
             let known = catalogue(client, document.name.as_str(), document.effective).await?;
             (known, serde_json::to_value(document))
@@ -159,7 +199,6 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
         Document::Hierarchy(document) => {
             let reply = found(client.documents(&document.root, None).await)?;
             let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
-            check_partial(document, known.as_deref(), all)?;
             let own = as_stored(document, known.as_deref());
             (
                 known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?,
@@ -190,8 +229,8 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
             (state, Some(known.against), changes)
         }
     };
-    let (kind, name) = (placed.document.kind(), placed.document.name().to_owned());
-    Ok(Row { kind, name, file: placed.source.name.clone(), state, against, changes })
+    let (kind, name) = (stated.kind(), stated.name().to_owned());
+    Ok(Row { kind, name, file: file.to_owned(), state, against, changes })
 }
 
 fn known_json(json: &[u8], against: String, own: bool) -> Result<CurrentDocument, Error> {

@@ -1,5 +1,6 @@
 //! `validate` and `apply`: documents in files, checked here and applied as a job of the cluster.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ use crate::output::{Out, count, shell_word};
 
 /// How long one question for a job's progress may wait at the server.
 const JOB_WAIT: Duration = Duration::from_secs(1);
+
+/// The documents of a request that has catalogues.
+pub(super) const MERGED_DOCUMENTS_MAX: usize = JOB_DOCUMENTS_MAX - 100;
 
 /// Files of documents.
 #[derive(Args, Clone, Debug)]
@@ -55,17 +59,25 @@ impl DocumentRow {
 
 /// `validate`: exit 1 where something would be refused.
 pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
-    let Folder { documents, partition, mut findings } = read_folder(&expand(&files.files)?)?;
-    let errors = findings.iter().filter(|finding| finding.is_error()).count();
-    if errors == 0 {
-        findings.extend(stray_contracts(&documents));
-        findings.extend(hints(&documents));
-    }
-    for alone in documents.iter().filter(|placed| placed.document.part_of().is_some()) {
+    let folder = read_folder(&expand(&files.files)?)?;
+    for alone in folder.documents.iter().filter(|placed| placed.document.part_of().is_some()) {
         out.warn(&format!(
             "{} was only partly validated; include its catalogue in the files to validate it fully",
             alone.document.title()
         ));
+    }
+    Ok(report_validation(files, folder, out))
+}
+
+pub(super) fn report_validation(
+    files: &Files,
+    Folder { documents, partition, mut findings }: Folder,
+    out: &Out,
+) -> Exit {
+    let errors = findings.iter().filter(|finding| finding.is_error()).count();
+    if errors == 0 {
+        findings.extend(stray_contracts(&documents));
+        findings.extend(hints(&documents));
     }
     let documents = documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans));
     let partition = partition.map(|own| DocumentRow { kind: partition::KIND, name: own.name, file: own.file });
@@ -85,10 +97,10 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
     }
     if errors > 0 {
         out.say(&format!("{} found; these files cannot be applied", count(errors, "error")));
-        return Ok(Exit::Failed);
+        return Exit::Failed;
     }
     out.next(&format!("reckoner apply -f {}", words(&files.files)));
-    Ok(Exit::Ok)
+    Exit::Ok
 }
 
 /// What `apply -o json` prints.
@@ -97,6 +109,7 @@ pub(super) struct ApplyReport {
     job: String,
     state: String,
     steps: Vec<StepRow>,
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -138,7 +151,7 @@ pub(super) fn rank_of(document: &Document) -> u8 {
 
 pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let Folder { mut documents, findings, .. } = folder;
-    counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
+    counterparts::complete(&mut documents.clone(), &findings, &globals.connect().await?, out).await?;
     documents.sort_by_key(|placed| rank_of(&placed.document));
     let applied = submit(&documents, globals).await?;
     applied.show(out);
@@ -150,11 +163,14 @@ pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out
 pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> Result<ApplyReport, Error> {
     let client = globals.connect().await?;
     let mut all: Option<ApplyReport> = None;
-    for some in documents.chunks(JOB_DOCUMENTS_MAX) {
-        let ApplyReport { job, state, steps } = submit_job(some, &client, globals).await?;
-        let earlier = all.map_or_else(Vec::new, |all: ApplyReport| all.steps);
-        let is_done = state == "done";
-        all = Some(ApplyReport { job, state, steps: earlier.into_iter().chain(steps).collect() });
+    for some in jobs_of(documents) {
+        let mut report = submit_job(some, &client, globals).await?;
+        if let Some(earlier) = all {
+            report.steps.splice(..0, earlier.steps);
+            report.warnings.splice(..0, earlier.warnings);
+        }
+        let is_done = report.is_done();
+        all = Some(report);
         if !is_done {
             break;
         }
@@ -162,12 +178,30 @@ pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> R
     all.ok_or_else(|| Error::invalid("the files contain no documents; nothing was applied"))
 }
 
+/// Catalogues get jobs of their own if the others nearly fill one, because merging can add versions.
+fn jobs_of(documents: &[SourceDocument]) -> impl Iterator<Item = &[SourceDocument]> {
+    let catalogues = documents.iter().take_while(|placed| rank_of(&placed.document) == 0).count();
+    let (first, rest) = documents.split_at(if documents.len() > MERGED_DOCUMENTS_MAX { catalogues } else { 0 });
+    first.chunks(MERGED_DOCUMENTS_MAX).chain(rest.chunks(JOB_DOCUMENTS_MAX))
+}
+
+pub(super) fn wire<'d>(documents: impl IntoIterator<Item = &'d SourceDocument>) -> Vec<proto::Document> {
+    documents.into_iter().map(|placed| placed.document.wire(&placed.source.name)).collect()
+}
+
 async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
-    let job = uuid::Uuid::now_v7().to_string();
-    let wire = documents.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
-    let job = client.apply(&job, wire).await?.job;
+    let (job, mut documents) = (uuid::Uuid::now_v7().to_string(), Cow::from(documents));
+    let wait_ms = JOB_WAIT.as_millis() as u32;
+    match client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(&*documents), wait_ms }).await {
+        // Nodes before 0.3.0 take only complete catalogues.
+        Err(error) if error.is_unknown_call() => {
+            client.complete_plans(documents.to_mut(), counterparts::this_month()).await?;
+            client.apply(&job, wire(&*documents)).await?;
+        }
+        reply => drop(reply?),
+    }
     let reply = wait(client, &job, Duration::from_secs(globals.timeout)).await?;
-    Ok(ApplyReport::new(job, &reply, documents))
+    Ok(ApplyReport::new(job, &reply, &documents))
 }
 
 /// Waits for a job's end, or as long as is said: how far it is by then.
@@ -183,7 +217,7 @@ pub(crate) async fn wait(client: &Client, job: &str, patience: Duration) -> Resu
 }
 
 impl ApplyReport {
-    fn new(job: String, reply: &proto::JobReply, documents: &[SourceDocument]) -> ApplyReport {
+    pub(super) fn new(job: String, reply: &proto::JobReply, documents: &[SourceDocument]) -> ApplyReport {
         let steps = reply.steps.iter().map(|step| StepRow {
             step: step.name.clone(),
             state: step.state.clone(),
@@ -192,10 +226,10 @@ impl ApplyReport {
             shard: step.shard,
             file: step.document.and_then(|at| documents.get(at as usize)).map(|placed| placed.source.name.clone()),
         });
-        ApplyReport { job, state: reply.state.clone(), steps: steps.collect() }
+        ApplyReport { job, state: reply.state.clone(), steps: steps.collect(), warnings: reply.warnings.clone() }
     }
 
-    fn show(&self, out: &Out) {
+    pub(super) fn show(&self, out: &Out) {
         if out.is_json() {
             return out.json(self);
         }
@@ -204,7 +238,8 @@ impl ApplyReport {
 
     /// The steps for people.
     pub(crate) fn table(&self, out: &Out) {
-        let rows = self.steps.iter().map(|row| {
+        let is_skipped = |row: &StepRow| self.state == "refused" && row.state == "waiting";
+        let rows = self.steps.iter().filter(|row| !is_skipped(row)).map(|row| {
             let why = match &row.reason {
                 Some(reason) => format!("{reason}: {}", row.detail),
                 None => row.detail.clone(),
@@ -221,8 +256,13 @@ impl ApplyReport {
         self.state == "done"
     }
 
+    pub(super) fn warn(&self, out: &Out) {
+        self.warnings.iter().for_each(|warning| out.warn(warning));
+    }
+
     /// How it ended, and what to do next.
     pub(crate) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
+        self.warn(out);
         match self.state.as_str() {
             "done" => {
                 out.next("reckoner usage push -f usage.jsonl\n      or, to list the customers: reckoner accounts list");
@@ -234,6 +274,10 @@ impl ApplyReport {
                     globals.timeout
                 ));
                 Exit::Unavailable
+            }
+            _ if self.steps.iter().all(|step| step.state != "done" || step.shard.is_none()) => {
+                out.next("nothing was applied; fix the rejected documents and apply the files again");
+                Exit::Failed
             }
             _ => {
                 out.next(

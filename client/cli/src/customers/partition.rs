@@ -16,8 +16,7 @@ use reckoner_shard::account::document::Close;
 use serde::Serialize;
 
 use super::accounts_import::{self, CustomerImportArguments, ImportReport};
-use super::counterparts::complete;
-use super::diff::is_applied;
+use super::diff::missing;
 use super::documents::{ApplyReport, Files, apply_documents, rank_of, read_valid, submit};
 use super::partition_drift::{Drift, drop_superseded};
 use crate::output::{Out, count, shell_word};
@@ -147,17 +146,14 @@ impl Build<'_> {
         client: &Client,
     ) -> Result<Exit, Error> {
         drop_superseded(&mut documents);
-        complete(&mut documents, findings, client, self.out).await?;
         documents.sort_by_key(|own| rank_of(&own.document));
-        let mut missing = Vec::new();
-        for document in &documents {
-            missing.extend((!is_applied(document, &documents, client).await?).then(|| document.clone()));
-        }
+        let missing = missing(&documents, findings, client, self.out).await?;
         if missing.is_empty() {
             return Ok(Exit::Ok);
         }
         let applied = self.report.documents.insert(submit(&missing, self.globals).await?);
         if applied.is_done() {
+            applied.warn(self.out);
             self.out.line(&format!("applied {}", count(missing.len(), "document")));
             return Ok(Exit::Ok);
         }

@@ -170,7 +170,7 @@ fn profile_rows(profile: &CustomerProfile) -> Vec<Vec<String>> {
 }
 
 fn profile_json(profile: &CustomerProfile) -> Value {
-    let CustomerProfile { customer, name, email, address, country, tax_id, language, metadata } = profile;
+    let CustomerProfile { customer, name, email, address, country, tax_id, language, metadata, .. } = profile;
     json!({
         "customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id,
         "language": language, "metadata": metadata_in(metadata).unwrap_or_default(),

@@ -6,7 +6,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::text_value::MaybeText;
-use reckoner_shard::base::id::MeterId;
+use reckoner_shard::base::id::{AccountId, MeterId};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -20,7 +20,9 @@ pub(super) const WINDOW: usize = 8_192;
 
 /// How a record would be counted.
 pub(super) struct Assignment {
+    pub customer: AccountId,
     pub meter: MeterId,
+    pub scale: u32,
     /// After the meter's rounding.
     pub quantity: Quantity,
     pub cycle: CycleId,
@@ -29,7 +31,7 @@ pub(super) struct Assignment {
 
 /// The valid records of a file. Invalid lines are collected in `problems`.
 pub(super) struct CheckedRecords<'c> {
-    client: &'c Client,
+    pub client: &'c Client,
     pub reader: UsageReader,
     calendars: Calendars,
     since: Instant,
@@ -86,8 +88,8 @@ impl<'c> CheckedRecords<'c> {
     /// The checks that need the record's customer and catalogue.
     pub async fn assign(&self, record: &UsageRecord) -> Result<Result<Assignment, Refusal>, Error> {
         let members = self.client.members(&record.account, record.start, self.since).await?;
-        let Some(hash) = members.iter().find(|member| member.holds(record.start)).and_then(|member| member.catalogue)
-        else {
+        let member = members.iter().find(|member| member.holds(record.start));
+        let Some((customer, hash)) = member.and_then(|member| Some((member.root.clone(), member.catalogue?))) else {
             let detail = format!("account '{}' has no customer at that time; create the account first", record.account);
             return Ok(Err(Refusal::new(Reason::UnknownAccount, detail)));
         };
@@ -106,6 +108,8 @@ impl<'c> CheckedRecords<'c> {
         };
         let (meter, mut values) = (catalogue.meter(index), record.values());
         Ok(values.fit(meter.scale, meter.round).map(|_| Assignment {
+            customer,
+            scale: meter.scale,
             meter: meter.id.clone(),
             quantity: values.quantity,
             cycle: self.calendars.at(&record.account, record.start).cycle_at(record.start),

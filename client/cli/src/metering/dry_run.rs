@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CheckUsageRequest, RecordToCheck, RejectedRecord};
+use reckoner_sdk::wire::usage::row;
 use reckoner_shard::base::id::MeterId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
 
@@ -52,18 +55,17 @@ struct MeterTotal {
     quantity: Quantity,
 }
 
-pub(super) async fn run(file: &str, mut records: CheckedRecords<'_>, out: &Out) -> Result<Exit, Error> {
+pub(super) async fn run(
+    file: &str,
+    mut records: CheckedRecords<'_>,
+    are_totals: bool,
+    out: &Out,
+) -> Result<Exit, Error> {
     let (mut first, mut unpriced) = (Vec::new(), BTreeSet::new());
     let mut totals: BTreeMap<(CycleId, MeterId), (u64, i128)> = BTreeMap::new();
     while let Some(window) = records.next(WINDOW).await? {
-        for (line, record) in window {
-            let Assignment { meter, quantity, cycle, is_unpriced } = match records.assign(&record).await? {
-                Ok(assignment) => assignment,
-                Err(refusal) => {
-                    records.problems.add(line, &refusal.reason.code(), &refusal.detail);
-                    continue;
-                }
-            };
+        for (line, record, assignment) in accepted(&mut records, window, are_totals).await? {
+            let Assignment { meter, quantity, cycle, is_unpriced, .. } = assignment;
             let (count, sum) = totals.entry((cycle, meter.clone())).or_default();
             (*count, *sum) = (*count + 1, sum.saturating_add(record.amount.map_or(quantity.0, |amount| amount.0)));
             if is_unpriced && unpriced.len() < UNPRICED_LISTED {
@@ -104,8 +106,8 @@ pub(super) async fn run(file: &str, mut records: CheckedRecords<'_>, out: &Out) 
         show(&report, out)
     }
     out.say(&format!(
-        "dry run: {} valid, {rejected} invalid; nothing was sent. Only a push finds duplicates, late usage and usage \
-         outside a customer's cycles",
+        "dry run: {} valid, {rejected} invalid; nothing was counted. Only a push finds duplicates and \
+         corrections that are too large",
         report.records
     ));
     if rejected > 0 || report.stopped.is_some() {
@@ -113,6 +115,46 @@ pub(super) async fn run(file: &str, mut records: CheckedRecords<'_>, out: &Out) 
     }
     out.next("run the same command without --dry-run");
     Ok(Exit::Ok)
+}
+
+/// The records that their shards would count. The others are added to the problems.
+async fn accepted(
+    records: &mut CheckedRecords<'_>,
+    window: Vec<(u64, UsageRecord)>,
+    are_totals: bool,
+) -> Result<Vec<(u64, UsageRecord, Assignment)>, Error> {
+    let (mut assigned, mut by_shard) = (Vec::new(), BTreeMap::<_, (Vec<usize>, CheckUsageRequest)>::new());
+    for (line, record) in window {
+        match records.assign(&record).await? {
+            Err(refusal) => records.problems.add(line, &refusal.reason.code(), &refusal.detail),
+            Ok(assignment) => {
+                let Assignment { ref customer, scale, quantity, .. } = assignment;
+                // A restated total may be negative, like a correction.
+                let corrects = if are_totals { Some("total".to_owned()) } else { record.corrects.clone() };
+                let row =
+                    Some(row(&UsageRecord { quantity, corrects, excess: Default::default(), ..record.clone() }, 0));
+                let (positions, request) =
+                    by_shard.entry(records.client.shard_of(slot_of(customer.as_str())).await?).or_default();
+                request.records.push(RecordToCheck { customer: customer.to_string(), scale, row });
+                positions.push(assigned.len());
+                assigned.push(Some((line, record, assignment)));
+            }
+        }
+    }
+    for (positions, request) in by_shard.into_values() {
+        let rejected = match records.client.check_usage(request).await {
+            // An older node lacks the call, and a restricted token may not make it.
+            Err(error) if error.is_unknown_call() => continue,
+            Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => continue,
+            reply => reply?.rejected,
+        };
+        for RejectedRecord { index, refusal } in rejected {
+            if let Some(((line, ..), refusal)) = assigned[positions[index as usize]].take().zip(refusal) {
+                records.problems.add(line, &refusal.reason, &refusal.detail);
+            }
+        }
+    }
+    Ok(assigned.into_iter().flatten().collect())
 }
 
 fn show(report: &DryRunReport, out: &Out) {

@@ -57,7 +57,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     survey.notes.iter().for_each(|note| out.say(note));
     push.check_ignored_columns().await?;
     if arguments.dry_run {
-        return dry_run::run(&input.name, push.checked_records()?, out).await;
+        return dry_run::run(&input.name, push.checked_records()?, arguments.restate, out).await;
     }
 
     let lines = FileLines { input: &input, has_unterminated_record: survey.has_unterminated_record };

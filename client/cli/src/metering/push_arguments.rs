@@ -53,7 +53,7 @@ pub struct PushArguments {
     /// usage in the file
     #[arg(long, value_name = "TIME", requires = "restate", value_parser = time_or_now)]
     pub as_of: Option<Timestamp>,
-    /// Check the file and show the first records as they would be counted, without sending anything
+    /// Check the file and show the first records as they would be counted, without counting anything
     #[arg(long)]
     pub dry_run: bool,
 }

@@ -660,6 +660,7 @@ class JobReply:
     state: str
     steps: list[JobStep]
     job: str
+    warnings: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -765,6 +766,7 @@ class ListAccountsReply:
     customers: list[Hierarchy]
     accounts: list[Account]
     next_page_token: str
+    etag: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -828,6 +830,7 @@ class DocumentsReply:
     drawn_later: list[BalanceBefore]
     year_terms: list[YearTerms]
     refunds: list[PostedBefore]
+    etag: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -856,6 +859,14 @@ class ShowCatalogueReply:
 
     version: CatalogueVersion | None = None
     document: Any
+    etag: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class CheckReply:
+    """The result of a check that passed."""
+
+    warnings: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -870,6 +881,7 @@ class CustomerProfile:
     tax_id: str
     language: str
     metadata: Any
+    etag: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1833,6 +1845,16 @@ class Api:
         return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues/{name}/versions", {"name": name}, {}))
 
     documents_list_catalogues_2 = documents_list_catalogue_versions
+
+    def changes_check_text(self, document: dict | list | str) -> CheckReply:
+        """Runs every check that applying JSON or YAML documents would run, and returns the same error. Nothing is
+        applied. Roles: billing."""
+        return decode(CheckReply, self._call("POST", "/v1/documents/check", {}, {}, document, "application/json"))
+
+    def changes_set_price(self, name: str | int, *, sku: str | None = None, from_: str | None = None, rate: Decimal | None = None, tiers: list[dict] | None = None, dry_run: bool | None = None, job: str | None = None) -> JobReply:
+        """Changes one price from a day or from a billing cycle. Scheduled catalogue versions get the new price too,
+        unless they set their own. Roles: billing."""
+        return decode(JobReply, self._call("POST", "/v1/catalogues/{name}/price-changes", {"name": name}, {}, {"sku": sku, "from": from_, "rate": rate, "tiers": tiers, "dry_run": dry_run, "job": job}))
 
     def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, wave: str | None = None) -> ProfileReply:
         """Creates a customer with its profile and plan, atomically. Repeating the request changes nothing, also on a

@@ -1,6 +1,8 @@
 //! Documents with their positions in a file, as [`Client::complete_plans`](crate::client::Client::complete_plans)
 //! takes them. The crate `reckoner-files` parses and checks the files.
 
+#[doc(hidden)]
+pub mod catalogue_history;
 pub mod document;
 pub mod finding;
 pub mod node;

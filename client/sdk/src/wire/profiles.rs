@@ -16,7 +16,7 @@ pub const IMPORT_BYTES_MAX: usize = 4 << 20;
 pub fn profile_out(customer: &AccountId, profile: CustomerProfile) -> proto::CustomerProfile {
     let CustomerProfile { name, email, address, country, tax_id, language, metadata } = profile;
     let (customer, metadata) = (customer.to_string(), metadata_out(&metadata));
-    proto::CustomerProfile { customer, name, email, address, country, tax_id, language, metadata }
+    proto::CustomerProfile { customer, name, email, address, country, tax_id, language, metadata, etag: None }
 }
 
 pub fn profile_in(profile: proto::CustomerProfile) -> Result<CustomerProfile, Refusal> {

@@ -158,6 +158,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::access::service(access::AccessService(context.clone())),
         rpc::usage::service(usage::UsageService(context.clone())),
         rpc::documents::service(documents::DocumentsService(context.clone())),
+        rpc::changes::service(super::customers::changes::ChangesService(context.clone())),
         rpc::profiles::service(profiles::ProfilesService(context.clone())),
         rpc::amendments::service(grants::AmendmentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),

@@ -13,27 +13,23 @@ use reckoner_shard::account::directory::{Membership, belongs_to};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::problem::{PathPart, Problem, Severity};
+use reckoner_shard::base::problem::{Problem, Severity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{Period, Timestamp};
+use reckoner_shard::base::time::{CycleId, Period, Timestamp};
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::contract::shared;
-use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
-use super::backdating;
-use super::upgrade::cluster_supports;
+use super::catalogue_check;
+use super::catalogue_versions::{CatalogueVersions, NewVersion, compiled, hash_of};
+use super::checking::{PROBLEMS_MAX, on_worker, unknown};
+use super::upgrade::cluster_version;
 use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::peers::{blobs, calls};
+use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::routing::directory;
-use crate::routing::roster::{self, RosterQuery};
-use crate::routing::shard_client::Freshness;
 use crate::store::content::Hash;
 use crate::tables::command::{DocumentRow, JobRow, StepKind, StepRow, StepState};
 
@@ -42,9 +38,6 @@ pub const ACCOUNT_MOVE: &str = "AccountMove";
 
 /// Bytes of one canonical document: two entries that carry one fit a message between peers.
 pub const DOCUMENT_BYTES_MAX: usize = reckoner_files::documents::DOCUMENT_BYTES_MAX;
-
-/// Problems that are told at once; more would hide the first.
-const PROBLEMS_MAX: usize = 20;
 
 /// A document as its own type.
 pub enum Content {
@@ -146,18 +139,32 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
 
 /// Checks every document by itself and against the others and what is known. Nothing is applied where one is wrong.
 pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Result<(), ApiError> {
-    let mut found = Vec::new();
-    let mut catalogues: BTreeMap<String, Arc<Catalogue>> = BTreeMap::new();
+    let machine = cluster_version(context).await;
+    check_against(context, documents, &mut CatalogueVersions::registered(context), machine).await.map(drop)
+}
+
+/// Adds the catalogue documents to `catalogues`, and returns them in their order.
+pub(super) async fn check_against(
+    context: &Arc<Context>,
+    documents: &[ParsedDocument],
+    catalogues: &mut CatalogueVersions<'_>,
+    machine: u32,
+) -> Result<Vec<NewVersion>, ApiError> {
+    let (mut found, mut versions) = (Vec::new(), Vec::new());
     let mut hierarchies: BTreeMap<String, String> = BTreeMap::new();
     let mut claimed = BTreeMap::new();
     for document in documents {
         let problems = match &document.content {
-            Content::Catalogue(catalogue) => check_catalogue(context, catalogue, &mut catalogues).await?,
+            Content::Catalogue(catalogue) => {
+                let (version, problems) = catalogue_check::check(context, catalogue, catalogues, machine).await?;
+                versions.extend(version);
+                problems
+            }
             Content::Hierarchy(hierarchy) => {
                 hierarchies.insert(hierarchy.root.to_string(), hierarchy.catalogue.to_string());
                 let mut problems = hierarchy.check();
                 problems.extend(check_members(context, hierarchy, &mut claimed).await?);
-                if known(context, &mut catalogues, hierarchy.catalogue.as_str()).await?.is_none() {
+                if catalogues.at(hierarchy.catalogue.as_str(), CycleId::LAST).await?.is_none() {
                     problems.push(unknown(
                         "catalogue",
                         format!("catalogue '{}' does not exist", hierarchy.catalogue),
@@ -166,14 +173,14 @@ pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Resu
                 }
                 problems
             }
-            Content::Contract(contract) => check_contract(context, contract, &hierarchies, &mut catalogues).await?,
+            Content::Contract(contract) => check_contract(context, contract, &hierarchies, catalogues).await?,
             Content::Transfer(transfer) => check_transfer(context, transfer).await?,
         };
         let errors = problems.into_iter().filter(|problem| problem.severity == Severity::Error);
         found.extend(errors.map(|problem| format!("{}: {problem}", document.source)));
     }
     if found.is_empty() {
-        return Ok(());
+        return Ok(versions);
     }
     let more = found.len().saturating_sub(PROBLEMS_MAX);
     found.truncate(PROBLEMS_MAX);
@@ -183,110 +190,14 @@ pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Resu
     Err(Refusal::new(Reason::InvalidDocument, found.join("\n")).into())
 }
 
-/// Checking a document may take a second, in which this thread serves others.
-async fn on_worker<T: Send + 'static>(
-    context: &Context,
-    check: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ApiError> {
-    let checked = workers::run(context.workers.as_ref(), check).await;
-    checked.map_err(|lost| ApiError::unavailable(lost.to_string()))
-}
-
-fn unknown(field: &str, message: String, help: &str) -> Problem {
-    Problem { path: vec![PathPart::Key(field.into())], message, help: Some(help.to_owned()), severity: Severity::Error }
-}
-
 /// The newest version of a catalogue; `None` where the cluster has none of that name.
 pub async fn newest_catalogue(context: &Arc<Context>, name: &str) -> Result<Option<Arc<Catalogue>>, ApiError> {
     // It may have been applied a moment ago, through another node.
     if context.meta.state().catalogue(name).is_none() {
         calls::latest_map(context).await?;
     }
-    known(context, &mut BTreeMap::new(), name).await
-}
-
-/// The newest version of a catalogue: from this job, else from the meta group.
-async fn known(
-    context: &Arc<Context>,
-    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
-    name: &str,
-) -> Result<Option<Arc<Catalogue>>, ApiError> {
-    if let Some(catalogue) = catalogues.get(name) {
-        return Ok(Some(catalogue.clone()));
-    }
-    let state = context.meta.state();
-    let Some(row) = state.catalogue(name) else { return Ok(None) };
-    let hash: Hash =
-        row.hash.as_ref().try_into().map_err(|_| ApiError::unavailable("the stored hash of a catalogue is corrupt"))?;
-    blobs::catalogue(context, &hash).await.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
-    let compiled = context.catalogues.catalogue(&hash);
-    if let Some(compiled) = &compiled {
-        catalogues.insert(name.to_owned(), compiled.clone());
-    }
-    Ok(compiled)
-}
-
-async fn check_catalogue(
-    context: &Arc<Context>,
-    document: &CatalogueDocument,
-    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
-) -> Result<Vec<Problem>, ApiError> {
-    let own = document.clone();
-    let compile = move || {
-        let compiled = Catalogue::compile(&own)?;
-        let problems = shared::check::check_catalogue(&compiled);
-        if problems.iter().any(Problem::is_error) { Err(problems) } else { Ok(compiled) }
-    };
-    let compiled = match on_worker(context, compile).await? {
-        Ok(compiled) => compiled,
-        Err(problems) => return Ok(problems),
-    };
-    let before = known(context, catalogues, document.name.as_str()).await?;
-    if before.as_ref().is_some_and(|own| own.effective > compiled.effective)
-        && backdating::is_allowed(context, &compiled).await?
-    {
-        return Ok(Vec::new());
-    }
-    if before.as_ref().is_some_and(|own| !own.changed_meters(&compiled).is_empty())
-        && !cluster_supports(context, SECOND_MACHINE).await
-    {
-        return Err(ApiError::unavailable(
-            "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
-             upgrade and try again",
-        ));
-    }
-    let own = document.clone();
-    let mut problems =
-        before.as_ref().map(|own| own.check_begun_plans(&compiled, context.clock.now())).unwrap_or_default();
-    if problems.is_empty() {
-        let successor = move || before.map(|before| before.check_successor(&own)).unwrap_or_default();
-        problems = on_worker(context, successor).await?;
-    }
-    problems.extend(check_left_behind(context, document).await?);
-    catalogues.insert(document.name.to_string(), Arc::new(compiled));
-    Ok(problems)
-}
-
-/// Customers that stay on the version before must be there: a misspelt one would get the new prices.
-async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument) -> Result<Vec<Problem>, ApiError> {
-    if document.not_for.is_empty() {
-        return Ok(Vec::new());
-    }
-    let asked = RosterQuery { roots: document.not_for.clone(), details: true, ..RosterQuery::default() };
-    let parts = roster::all(context, &asked, |_| Freshness::Linearizable).await?;
-    let rows = parts.into_iter().flat_map(|part| part.rows);
-    let of_list = rows.filter(|row| row.catalogue.as_ref().is_some_and(|own| own.name == document.name.as_str()));
-    let customers: BTreeSet<AccountId> = of_list.map(|row| row.root).collect();
-    let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
-    let problem = |root: &AccountId| {
-        let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
-        unknown(
-            "not_for",
-            message,
-            "in `not_for`, list only customers that use this catalogue, as shown by 'accounts list'",
-        )
-    };
-    Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
+    let Some(hash) = context.meta.state().catalogue(name).map(hash_of).transpose()? else { return Ok(None) };
+    compiled(context, &hash).await.map(Some)
 }
 
 /// Accounts that belong to another hierarchy at a time at which this one names them: of this job, or by the directory
@@ -372,7 +283,7 @@ async fn check_contract(
     context: &Arc<Context>,
     contract: &ContractDocument,
     hierarchies: &BTreeMap<String, String>,
-    catalogues: &mut BTreeMap<String, Arc<Catalogue>>,
+    catalogues: &CatalogueVersions<'_>,
 ) -> Result<Vec<Problem>, ApiError> {
     let root = contract.root.as_str();
     let mut hierarchy = None;
@@ -393,7 +304,7 @@ async fn check_contract(
         let message = format!("customer '{root}' has no hierarchy");
         return Ok(vec![unknown("customer", message, "apply it first, or include it in the same job")]);
     };
-    let compiled = known(context, catalogues, &catalogue).await?;
+    let compiled = catalogues.at(&catalogue, CycleId::LAST).await?;
     let own = contract.clone();
     let profile = super::recipient::profile_for(context, &contract.root, compiled.as_deref()).await?;
     on_worker(context, move || super::recipient::check_contract(own, &profile, compiled.as_deref(), hierarchy.as_ref()))
@@ -478,7 +389,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
 
     // Kind by kind, so that steps of a kind can go together: everything is on disk before anything is put.
     steps.sort_by_key(|step| step.kind);
-    JobRow { id: id.to_owned(), documents: rows.collect(), steps, done: 0 }
+    JobRow { id: id.to_owned(), documents: rows.collect(), steps, ..JobRow::default() }
 }
 
 /// Every account that a document speaks of, with its periods of membership. A whole one speaks of root and payers too.

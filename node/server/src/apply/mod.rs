@@ -1,7 +1,15 @@
 //! Documents that become jobs, and the steps that carry them to the shards.
 
-mod backdating;
+mod catalogue_check;
+mod catalogue_versions;
+mod checking;
 pub mod job;
+pub(crate) mod merge;
+pub(crate) mod newer_fields;
+pub(crate) mod opening;
+pub(crate) mod price_change;
+mod price_warnings;
 pub mod recipient;
+pub(crate) mod rehearsal;
 pub mod step;
 pub mod upgrade;

@@ -1,23 +1,23 @@
 //! Carrying out one step of an apply job. Every step is safe to repeat: a new leader of the meta group goes on where
 //! the old one stopped. Which step is next is decided in [`crate::drive::job_runner`].
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{AccountTransfer, Command, CommandOutcome, Done, TransferStep};
-use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::order::bits_of;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::backdating;
+use super::catalogue_versions::{CatalogueVersions, compiled};
 use super::job::{self, Content};
+use super::upgrade::cluster_version;
 use crate::base::error::ApiError;
+use crate::base::injected_bug::InjectedBug;
 use crate::base::internal::StageBlobRequest;
 use crate::base::internal::rpc::internal;
 use crate::base::workers;
@@ -28,9 +28,6 @@ use crate::tables::command::{self as meta, JobRow, StepKind, StepRow};
 
 /// How long one node may take to put a document on disk.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long an activation waits for its shard to switch to a newer machine version.
-const UPGRADE_SECONDS: u32 = 5;
 
 /// Directory rows of one entry: some hundred bytes each, so an entry stays far under its limit and is applied within a
 /// millisecond or two.
@@ -83,7 +80,11 @@ fn hash_of(job: &JobRow, step: &StepRow) -> Result<Hash, ApiError> {
     })
 }
 
-async fn content(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<(Content, Vec<u8>), ApiError> {
+pub(super) async fn content(
+    context: &Arc<Context>,
+    job: &JobRow,
+    step: &StepRow,
+) -> Result<(Content, Vec<u8>), ApiError> {
     let hash = hash_of(job, step)?;
     let bytes = blobs::blob(context, &hash)
         .await
@@ -126,47 +127,10 @@ async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<S
     Ok(format!("on disk at {held} of {nodes} nodes; fetched later: {}", missing.join("; ")))
 }
 
-/// The catalogues of a job, by shard, as they are held there or no longer are.
-async fn holding(context: &Arc<Context>, job: &JobRow, holds: bool) -> Result<BTreeMap<u32, Vec<Command>>, ApiError> {
-    let mut shards: BTreeMap<u32, Vec<Command>> = BTreeMap::new();
-    let mut known: BTreeMap<u32, Command> = BTreeMap::new();
-    for step in job.steps.iter().filter(|step| step.kind() == StepKind::Activate) {
-        let command = match known.get(&step.document) {
-            Some(command) => command.clone(),
-            None => {
-                let (Content::Catalogue(document), _) = content(context, job, step).await? else { continue };
-                let (name, hash, mut effective) = (document.name.clone(), hash_of(job, step)?, document.effective);
-                let (mut stages, mut not_for, mut changed_meters) = (0, Arc::default(), Vec::new());
-                let mut waves = Box::default();
-                if holds {
-                    let known = blobs::catalogue(context, &hash).await;
-                    known.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
-                    if let Some(compiled) = context.catalogues.catalogue(&hash) {
-                        (stages, not_for) = (bits_of(&compiled.stages), compiled.not_for.clone());
-                        let newest = backdating::version_at(context, &compiled, u32::MAX).await?;
-                        changed_meters = newest.as_ref().map(|own| own.changed_meters(&compiled)).unwrap_or_default();
-                        if backdating::is_allowed(context, &compiled).await? {
-                            (effective, stages) = (CycleId::LAST, u32::MAX);
-                        } else if let Some(newest) = newest {
-                            waves = Box::new(newest.wave_change(&compiled));
-                        }
-                    }
-                }
-                let command =
-                    Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds };
-                known.insert(step.document, command.clone());
-                command
-            }
-        };
-        shards.entry(step.shard.unwrap_or_default()).or_default().push(command);
-    }
-    Ok(shards)
-}
-
 /// Tells every shard; whether that changed anything, and what went wrong.
-async fn tell(context: &Arc<Context>, shards: BTreeMap<u32, Vec<Command>>) -> (bool, Vec<ApiError>) {
-    let calls = shards.into_iter().map(|(shard, commands)| async move {
-        let (outcomes, _) = shard_client::execute(context, ShardId(shard), &commands).await?;
+async fn tell(context: &Arc<Context>, shards: &BTreeSet<u32>, commands: &[Command]) -> (bool, Vec<ApiError>) {
+    let calls = shards.iter().map(|shard| async move {
+        let (outcomes, _) = shard_client::execute(context, ShardId(*shard), commands).await?;
         let mut changed = false;
         for outcome in outcomes {
             match outcome {
@@ -188,9 +152,16 @@ async fn tell(context: &Arc<Context>, shards: BTreeMap<u32, Vec<Command>>) -> (b
 
 /// Asks every shard whether the job's catalogues can come into force there, so that they do in all or in none.
 async fn hold(context: &Arc<Context>, job: &JobRow) -> Result<String, ApiError> {
-    let shards = holding(context, job, true).await?;
+    let (mut versions, machine) = (CatalogueVersions::registered(context), cluster_version(context).await);
+    let (mut holds, mut releases) = (Vec::new(), Vec::new());
+    for step in job.steps.iter().filter(|step| step.kind() == StepKind::Register) {
+        let catalogue = compiled(context, &hash_of(job, step)?).await?;
+        releases.push(Command::release(catalogue.name.clone(), catalogue.hash));
+        holds.push(versions.add(catalogue, machine).await?.hold);
+    }
+    let shards = activating_shards(job);
     let count = shards.len();
-    let (changed, mut errors) = tell(context, shards).await;
+    let (changed, mut errors) = tell(context, &shards, &holds).await;
     if errors.is_empty() {
         let same = if changed { "" } else { ", unchanged" };
         return Ok(format!("possible in {count} of {count}{same}"));
@@ -201,20 +172,21 @@ async fn hold(context: &Arc<Context>, job: &JobRow) -> Result<String, ApiError> 
             refused.push(refusal);
         }
     }
-    let released = release(context, job).await;
-    let Some(first) = refused.first() else { return Err(errors.swap_remove(0)) };
-    // Until all are free again it is not over.
-    released?;
-    let mut details: Vec<&str> = refused.iter().map(|refusal| refusal.detail.as_str()).collect();
-    details.sort_unstable();
-    details.dedup();
-    Err(Refusal::new(first.reason, details.join("\n")).into())
+    // The other shards must not wait while this step does. `drive::job_cleanup` releases the holds that this misses.
+    if context.injected_bug != Some(InjectedBug::HoldsKept) {
+        tell(context, &shards, &releases).await;
+    }
+    Err(joined(&refused).map_or_else(|| errors.swap_remove(0), ApiError::from))
 }
 
-/// Lets the shards go on as if nobody had asked.
-async fn release(context: &Arc<Context>, job: &JobRow) -> Result<(), ApiError> {
-    let (_, errors) = tell(context, holding(context, job, false).await?).await;
-    errors.into_iter().next().map_or(Ok(()), Err)
+pub(super) fn activating_shards(job: &JobRow) -> BTreeSet<u32> {
+    job.steps.iter().filter(|step| step.kind() == StepKind::Activate).filter_map(|step| step.shard).collect()
+}
+
+/// The rejections of several shards as one.
+pub(super) fn joined(refusals: &[Refusal]) -> Option<Refusal> {
+    let details: BTreeSet<&str> = refusals.iter().map(|refusal| refusal.detail.as_str()).collect();
+    Some(Refusal::new(refusals.first()?.reason, Vec::from_iter(details).join("\n")))
 }
 
 async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
@@ -226,12 +198,12 @@ async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
         name: document.name.to_string(),
         hash: hash.to_vec().into(),
         effective: document.effective.ordinal(),
+        version: step.version,
     };
     let epoch = context.meta.state().epoch();
     let outcome = context.meta.propose(meta::Command::Register(register)).await;
     let outcome = outcome.map_err(|error| ApiError::of_group(error, 0, epoch))?;
     if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
-        release(context, job).await?;
         return Err(Refusal::new(reason, outcome.detail).into());
     }
     let same = if outcome.unchanged { ", unchanged" } else { "" };
@@ -252,34 +224,31 @@ async fn activate(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
         hash,
         effective: document.effective,
     };
-
-    // Backdated versions and meter changes need machine version 2, and a shard takes a few seconds to switch to it.
-    for _ in 0..UPGRADE_SECONDS {
-        match execute(context, step, command.clone()).await {
-            Err(ApiError::Refused(own)) if own.reason == Reason::EffectiveTooEarly => {
-                sleep(Duration::from_secs(1)).await
-            }
-            result => return result,
-        }
-    }
     execute(context, step, command).await
 }
 
 async fn put(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let (content, document) = content(context, job, step).await?;
-    let name = name_in_shards(job, step);
-    let command = match content {
-        Content::Hierarchy(_) => Command::PutHierarchy { document, job: name },
-        Content::Contract(_) => Command::PutContract { document, job: name },
-        Content::Catalogue(_) | Content::Transfer(_) => {
-            return Err(Refusal::new(
-                Reason::Malformed,
-                "the job step's document is neither a hierarchy nor a contract",
-            )
-            .into());
+    execute(context, step, put_command(job, step, &content, document)?).await
+}
+
+/// The command of a step that stores a hierarchy or a contract.
+pub(super) fn put_command(
+    job: &JobRow,
+    step: &StepRow,
+    content: &Content,
+    document: Vec<u8>,
+) -> Result<Command, Refusal> {
+    let job = name_in_shards(job, step);
+    match content {
+        Content::Hierarchy(hierarchy) => {
+            Ok(Command::PutHierarchy { document, job }.if_match(&hierarchy.root, &step.etags))
         }
-    };
-    execute(context, step, command).await
+        Content::Contract(contract) => Ok(Command::PutContract { document, job }.if_match(&contract.root, &step.etags)),
+        Content::Catalogue(_) | Content::Transfer(_) => {
+            Err(Refusal::new(Reason::Malformed, "the job step's document is neither a hierarchy nor a contract"))
+        }
+    }
 }
 
 async fn execute(context: &Arc<Context>, step: &StepRow, command: Command) -> Result<String, ApiError> {
@@ -333,15 +302,7 @@ async fn transfer_account(context: &Arc<Context>, job: &JobRow, step: &StepRow) 
     let (Content::Transfer(transfer), _) = content(context, job, step).await? else {
         return Err(Refusal::new(Reason::Malformed, "the job step's document is not an account move").into());
     };
-    let transfer = AccountTransfer {
-        account: transfer.account,
-        from: transfer.from,
-        to: transfer.to,
-        at: transfer.at,
-        payer: transfer.payer,
-        group: transfer.group,
-        job: name_in_shards(job, step),
-    };
+    let transfer = transfer_of(job, step, &transfer);
     go(context, TransferStep::End, &transfer).await?;
     if let Err(error) = go(context, TransferStep::Begin, &transfer).await {
         // What is only on its way or being billed is tried again; all else is given up.
@@ -351,9 +312,17 @@ async fn transfer_account(context: &Arc<Context>, job: &JobRow, step: &StepRow) 
         }
         return Err(error);
     }
-    go(context, TransferStep::Learn, &transfer).await?;
-    go(context, TransferStep::Settle, &transfer).await?;
-    Ok(format!("from {} on", transfer.at))
+    let learned = go(context, TransferStep::Learn, &transfer).await;
+    // Settling ends the hold on the account's usage, so it also follows a rejection.
+    if !matches!(learned.clone().map_err(StepResult::from), Err(StepResult::Later(_))) {
+        go(context, TransferStep::Settle, &transfer).await?;
+    }
+    learned.map(|()| format!("from {} on", transfer.at))
+}
+
+pub(super) fn transfer_of(job: &JobRow, step: &StepRow, document: &AccountTransferDocument) -> AccountTransfer {
+    let AccountTransferDocument { account, from, to, at, payer, group } = document.clone();
+    AccountTransfer { account, from, to, at, payer, group, job: name_in_shards(job, step) }
 }
 
 async fn go(context: &Arc<Context>, step: TransferStep, transfer: &AccountTransfer) -> Result<(), ApiError> {

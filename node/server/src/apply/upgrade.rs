@@ -1,25 +1,50 @@
 //! Tells whether the cluster supports a machine version, and so the features that came with it.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::billing::bill::FIRST_MACHINE;
 
+use crate::base::error::ApiError;
 use crate::peers::calls;
 use crate::routing::context::Context;
 
 /// Whether every node of the cluster supports machine version `version`.
-///
-/// A node that does not answer may be older. However, a shard switches only after every node has answered, so a shard
-/// that has the version settles the question while a node is down.
 pub(crate) async fn cluster_supports(context: &Context, version: u32) -> bool {
-    if context.machine < version {
-        return false;
+    version <= context.machine
+        && (version <= context.shards.highest_machine() || version <= cluster_version(context).await)
+}
+
+/// Rejects a condition that a node of an older release would ignore.
+pub(crate) async fn check_if_match_supported(context: &Context, etags: &str) -> Result<(), ApiError> {
+    if etags.is_empty() || cluster_supports(context, THIRD_MACHINE).await {
+        return Ok(());
     }
-    if context.shards.all().iter().any(|shard| shard.machine_version() >= version) {
-        return true;
-    }
+    Err(ApiError::unavailable("`if-match` needs every node to run this release; finish the upgrade and try again"))
+}
+
+/// The newest machine version that every node is known to support.
+pub(crate) async fn cluster_version(context: &Context) -> u32 {
+    survey(context).await.certain.unwrap_or(FIRST_MACHINE)
+}
+
+/// The nodes' answers about machine versions.
+pub(crate) struct VersionSurvey {
+    /// A version that all nodes support. A node that does not answer may be older, but it supports any version that a
+    /// shard already has. `None` if a node does not answer and no shard has begun.
+    pub certain: Option<u32>,
+    /// The newest version that the answering nodes support.
+    pub of_answering: u32,
+}
+
+pub(crate) async fn survey(context: &Context) -> VersionSurvey {
+    let local = context.shards.highest_machine();
+    let replies = if local < context.machine { calls::greet_each(context).await } else { None };
+    let answers = || replies.iter().flatten().flatten();
     // Release 0.1.0 does not state its version.
-    let others = calls::greet_others(context).await;
-    others.is_some_and(|replies| replies.iter().all(|reply| reply.machine.max(FIRST_MACHINE) >= version))
+    let of_answering = answers().map(|reply| reply.machine.max(FIRST_MACHINE)).fold(context.machine, u32::min);
+    let of_shards = answers().map(|reply| reply.shard_machine).fold(local, u32::max).min(context.machine);
+    let is_complete = replies.as_ref().is_some_and(|replies| replies.iter().all(Option::is_some));
+    let certain = if is_complete { of_answering.max(of_shards) } else { of_shards };
+    VersionSurvey { certain: (certain > 0).then_some(certain), of_answering }
 }
 
 /// Whether every node runs release 0.2.0 or later. Only outside callers use it: new code names the version it needs.

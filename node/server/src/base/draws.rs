@@ -10,12 +10,18 @@ use rand::{Rng as _, SeedableRng as _};
 pub struct Draws {
     random: Mutex<SmallRng>,
     last: AtomicU32,
+    job_ids: Mutex<SmallRng>,
 }
 
 impl Draws {
     pub fn new(seed: Option<u64>) -> Self {
-        let random = seed.map_or_else(SmallRng::from_os_rng, SmallRng::seed_from_u64);
-        Self { random: Mutex::new(random), last: AtomicU32::new(0) }
+        let source = || Mutex::new(seed.map_or_else(SmallRng::from_os_rng, SmallRng::seed_from_u64));
+        Self { random: source(), last: AtomicU32::new(0), job_ids: source() }
+    }
+
+    /// An id for a job whose caller gave none.
+    pub(crate) fn job_id(&self) -> String {
+        format!("{:032x}", self.job_ids.lock().random::<u128>())
     }
 
     /// A generation for series tables: random, so that two leaders of one slot hardly ever draw the same; never 0, and

@@ -318,6 +318,7 @@ fn code_of(reason: Reason) -> Code {
         | Reason::CloseOldestFirst
         | Reason::HierarchyHalted
         | Reason::Unbillable
+        | Reason::PreconditionFailed
         | Reason::InUse => Code::FailedPrecondition,
     }
 }

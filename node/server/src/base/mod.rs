@@ -12,6 +12,8 @@ pub mod draws;
 pub mod error;
 pub mod fatal_error;
 #[doc(hidden)]
+#[doc(hidden)]
+pub mod injected_bug;
 pub mod internal;
 pub mod logging;
 pub mod mail_link;

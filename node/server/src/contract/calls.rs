@@ -46,6 +46,11 @@ impl Call {
         self.method.output().name() == "FilePart"
     }
 
+    /// Whether it accepts an `if-match` header.
+    pub(crate) fn is_conditional(&self) -> bool {
+        option(&self.method.options(), "conditional").is_some()
+    }
+
     /// Whether some path of this call names the field: then it is no parameter of the others.
     pub fn has_in_path(&self, field: &FieldDescriptor) -> bool {
         self.routes.iter().any(|route| route.names().any(|name| name == field.name()))
@@ -117,7 +122,7 @@ mod tests {
         // Packed usage, backups, routing, founding and migration are for our own client; usage has paths of its own.
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
                          SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart \
-                         LoadCounters ContinueBillIds LoadProducers ShowProducer Describe";
+                         LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());
@@ -128,8 +133,8 @@ mod tests {
             for route in &call.routes {
                 assert!(route.names().all(|field| input.get_field_by_name(field).is_some()), "{route:?}");
                 let is_usage = call.method.parent_service().name() == "Usage";
-                // The question for an effect has documents as its body, and only reads.
-                let reads = route.verb == "GET" || name.ends_with("Effect");
+                // Previews have documents as their body, and only read.
+                let reads = route.verb == "GET" || name.ends_with("Effect") || name.ends_with("CheckText");
                 assert!(reads || rule.audited || is_usage, "{name} changes something unaudited");
             }
         }

@@ -83,6 +83,7 @@ fn parameters(call: &Call, route: &Route, schemas: &mut Schemas) -> Vec<Value> {
         ("AtLeast", input.iter().any(|field| field.shape == Shape::Freshness)),
         ("IdempotencyKey", input.iter().any(|field| field.has(Form::Key))),
         ("Prefer", input.iter().any(|field| field.has(Form::Wait))),
+        ("IfMatch", call.is_conditional()),
         ("Format", has_table),
     ];
     let shared = shared.into_iter().filter(|(_, is_there)| *is_there);

@@ -11,6 +11,7 @@ pub use invoicing::cycle_clock;
 pub use moves::{rebalancer, slot_migration};
 pub use receivables::bookkeeper;
 
+mod job_cleanup;
 pub mod job_runner;
 pub(crate) mod reconciler;
 pub mod supervisor;

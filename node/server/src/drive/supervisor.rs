@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::admin::replica_manager::{self, ReplicaManager};
+use super::job_cleanup::JobCleanup;
 use super::job_runner::JobRunner;
 use super::moves::rebalancer::Rebalancer;
 use super::moves::slot_migration::SlotMigrator;
@@ -23,10 +24,11 @@ const RESTARTS_MAX: usize = 5;
 const RESTART_WINDOW: Duration = Duration::from_secs(60);
 
 /// The loops that follow the cluster's tables: their names, and how they start. They stop in this order.
-const LOOPS: [(&str, StartLoop); 4] = [
+const LOOPS: [(&str, StartLoop); 5] = [
     ("bookkeeper", start::<Bookkeeper>),
     ("slot migrator", start::<SlotMigrator>),
     ("rebalancer", start::<Rebalancer>),
+    ("job cleanup", start::<JobCleanup>),
     ("job runner", start::<JobRunner>),
 ];
 

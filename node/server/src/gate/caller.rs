@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use futures::StreamExt as _;
 use reckoner_sdk::proto::{Grant, Role, Token};
 use reckoner_shard::account::directory::hide_owners;
@@ -15,6 +16,7 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Status};
 
 use super::grant::{ROLES, allows};
+use super::if_match;
 use super::rates::Rate;
 use crate::base::error::ApiError;
 use crate::peers::clock_sync;
@@ -52,6 +54,8 @@ pub struct Caller {
     pub kind: CallerKind,
     pub from: IpAddr,
     pub(super) account: Arc<CallerAccount>,
+    /// The ETags of the request's `if-match` header, without quotes and separated by commas.
+    pub(super) if_match: String,
 }
 
 /// What all calls of one token share on this node.
@@ -97,12 +101,42 @@ pub fn split<T>(request: Request<T>) -> Result<(Caller, T), ApiError> {
     ))
 }
 
+/// The same for a call that accepts `if-match`.
+pub(crate) fn split_conditional<T>(request: Request<T>) -> Result<(Caller, T), ApiError> {
+    let headers = request.metadata().clone().into_headers();
+    let (caller, message) = split(request)?;
+    Ok((caller.with_if_match(&headers)?, message))
+}
+
 /// The time by which tokens end: one wrong clock must not end them all on its node.
 pub fn now(context: &Context) -> Timestamp {
     clock_sync::read(context, &context.voters()).map_or_else(|| context.clock.now(), |reading| reading.now)
 }
 
 impl Caller {
+    /// The caller with the condition in a request's headers.
+    pub(crate) fn with_if_match(&self, headers: &HeaderMap) -> Result<Caller, ApiError> {
+        Ok(Caller { if_match: if_match::parse(headers)?, ..self.clone() })
+    }
+
+    /// Empty if the request has no condition.
+    pub(crate) fn if_match(&self) -> &str {
+        &self.if_match
+    }
+
+    /// Emails carry a link to the customer's page, so a token that may not create links must not direct them.
+    pub(crate) fn check_may_send_links(&self, context: &Context, action: &str) -> Result<(), ApiError> {
+        let sends_mail = context.mailer.is_some() || context.meta.state().commerce().mail_since.is_some();
+        if self.grant().documents.is_empty() || !sends_mail || context.config.public_url.is_none() {
+            return Ok(());
+        }
+        Err(ApiError::forbidden(format!(
+            "{} is restricted to certain document kinds, so it cannot {action}, because emails contain a link to the \
+             customer's billing page; use a token without that restriction",
+            self.name()
+        )))
+    }
+
     /// Its token, or what stands for one.
     pub fn token(&self) -> &Token {
         &self.account.token

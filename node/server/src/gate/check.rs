@@ -175,7 +175,7 @@ impl Gate {
                 return Err(ApiError::unauthenticated(format!("the request has no token; {next}")));
             }
         };
-        Ok(Caller { kind, from: peer.address, account })
+        Ok(Caller { kind, from: peer.address, account, if_match: String::new() })
     }
 
     fn account_of_link(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {

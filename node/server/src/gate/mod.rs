@@ -6,6 +6,7 @@ pub mod caller;
 pub mod check;
 pub mod grant;
 pub mod grpc;
+mod if_match;
 mod jwt;
 mod rates;
 #[cfg(test)]

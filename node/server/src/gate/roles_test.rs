@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 55] = [
+const TABLE: [(&str, Confinement, &str); 59] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
@@ -41,6 +41,10 @@ const TABLE: [(&str, Confinement, &str); 55] = [
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue Reports.Summary Reports.SummaryPart"),
     ("PRBA", Open, "Documents.Blob"),
+    ("B", Open, "Changes.Submit Changes.CheckText"),
+    ("RBA", Open, "Changes.Check"),
+    ("PRBA", Closed, "Changes.CheckUsage"),
+    ("B", Closed, "Changes.SetPrice"),
     ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Invoices.RefundLine Invoices.Void Invoices.Create Invoices.DismissUnpriced"),
     ("B", ByCustomer, "Invoices.RefundService"),

@@ -82,5 +82,8 @@ async fn send(
     let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
     let mut request = Request::new(message);
     request.metadata_mut().insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
+    if !caller.if_match().is_empty() {
+        request.metadata_mut().insert("if-match", caller.if_match().parse().expect("it came from a header"));
+    }
     Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner())
 }

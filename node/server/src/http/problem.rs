@@ -89,6 +89,7 @@ impl From<Status> for Problem {
         let code = match (reason, status.code()) {
             ("OUTCOME_UNKNOWN", _) => StatusCode::GATEWAY_TIMEOUT,
             ("RESOURCE_EXHAUSTED" | "RATE_LIMITED", _) => StatusCode::TOO_MANY_REQUESTS,
+            ("PRECONDITION_FAILED", _) => StatusCode::PRECONDITION_FAILED,
             ("BATCH_TOO_LARGE", _) => StatusCode::PAYLOAD_TOO_LARGE,
             ("INVALID_DOCUMENT" | "WINDOW_TOO_FINE", _) => StatusCode::UNPROCESSABLE_ENTITY,
             (_, Code::Unauthenticated) => StatusCode::UNAUTHORIZED,

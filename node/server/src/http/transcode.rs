@@ -21,6 +21,7 @@ use super::accept::bill_format;
 use super::body::{self, CSV, JSON, JSON_LINES, header_of};
 use super::forward;
 use super::problem::Problem;
+use crate::apply::upgrade::check_if_match_supported;
 use crate::contract::calls::{Call, Route};
 use crate::contract::fields::{self, Field, Shape};
 use crate::contract::json_in::{self, Faults};
@@ -49,6 +50,8 @@ pub async fn answer(
 ) -> Result<Response, Problem> {
     let context = &gate.context;
     let (request, wants_csv) = request_of(context, call, route, parts, body).await?;
+    let caller = &caller.with_if_match(&parts.headers)?;
+    check_if_match_supported(context, caller.if_match()).await?;
     let entry = gate.admit(caller, call, &request, None).await?;
 
     if call.method.is_server_streaming() {
@@ -160,8 +163,8 @@ async fn request_of(
         request.set_field_by_name("format", Value::String(format.to_owned()));
     }
     all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
-    if parts.headers.contains_key(header::IF_MATCH) {
-        faults.add("if-match", "conditional requests are not supported; omit this header");
+    if parts.headers.contains_key(header::IF_MATCH) && !call.is_conditional() {
+        faults.add("if-match", "this call does not support conditional requests; omit this header");
     }
     Problem::check(faults).map(|()| (request, wants_csv))
 }
@@ -250,6 +253,9 @@ fn response_of(parts: &Parts, answer: &DynamicMessage, wants_csv: bool) -> Respo
         _ => StatusCode::OK,
     };
     let mut response = body::respond(parts, status, JSON, format!("{json}\n").into(), &positions);
+    if let Some(etag) = json["etag"].as_str() {
+        response.headers_mut().insert(header::ETAG, format!("\"{etag}\"").parse().expect("it is hexadecimal"));
+    }
     if let Some(job) = json["job"].as_str().filter(|_| status == StatusCode::ACCEPTED) {
         let location = format!("/v1/jobs/{}", utf8_percent_encode(job, NON_ALPHANUMERIC));
         response.headers_mut().insert(header::LOCATION, location.parse().expect("it is encoded"));

@@ -70,11 +70,15 @@ pub async fn hello(resources: &Resources, node: &NodeRow) -> Option<(String, i64
 
 /// The answers of all other nodes of the cluster to a greeting; `None` unless every one of them answers.
 pub async fn greet_others(resources: &Resources) -> Option<Vec<HelloReply>> {
+    greet_each(resources).await?.into_iter().collect()
+}
+
+/// The answer of each other node, if it gave one. `None` while the meta group is starting and lists no nodes.
+pub(crate) async fn greet_each(resources: &Resources) -> Option<Vec<Option<HelloReply>>> {
     let state = resources.meta.state();
-    // A meta group that is still starting lists no nodes.
     state.nodes().next()?;
     let others = state.nodes().filter(|row| row.id != resources.node);
-    join_all(others.map(|row| greet(resources, row))).await.into_iter().collect()
+    Some(join_all(others.map(|row| greet(resources, row))).await)
 }
 
 /// The answer of another node to a greeting.

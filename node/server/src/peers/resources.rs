@@ -24,6 +24,7 @@ use crate::base::counts::Counts;
 use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::fatal_error::FatalError;
+use crate::base::injected_bug::InjectedBug;
 use crate::base::refused_records::RefusalHistory;
 use crate::base::workers::{EntryTurns, FoldTurns};
 use crate::outside::https::Outbound;
@@ -87,6 +88,8 @@ pub struct Resources {
     pub damaged_shards: watch::Sender<BTreeSet<ShardId>>,
     /// The newest version of the shards' machine that this node supports.
     pub machine: u32,
+    #[doc(hidden)]
+    pub injected_bug: Option<InjectedBug>,
     pub draws: Draws,
     pub fatal_error: FatalError,
     /// Tells this process from another one under the same identity.

@@ -26,7 +26,7 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::epochs::Epochs;
 use reckoner_shard::machine::limits::Limit;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::state::State;
+use reckoner_shard::machine::state::{PendingCatalogue, State};
 use reckoner_shard::machine::totals::Totals;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -133,6 +133,8 @@ pub struct Parts {
     pub(super) halted: Arc<Mutex<Vec<(AccountId, u64)>>>,
     /// The machine version of the applied state.
     pub(super) machine_version: Arc<AtomicU32>,
+    /// The catalogue versions that the applied state holds.
+    pub(super) holds: Arc<Mutex<Arc<BTreeMap<Hash, PendingCatalogue>>>>,
     /// Whether the applied state has record ids on disk.
     pub(super) has_id_runs: Arc<AtomicBool>,
     /// Cycles whose bills could not be made, with the reasons.
@@ -181,6 +183,7 @@ impl ActorState {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
         }
         self.begin_folds(cut);
+        *self.parts.holds.lock() = self.state.holds();
         self.parts.has_id_runs.store(!self.state.id_runs().runs.is_empty(), Ordering::Relaxed);
         if self.position.index >= self.counted_at + LIMITS_EVERY || self.parts.limits.load().is_empty() {
             self.counted_at = self.position.index;
@@ -272,9 +275,10 @@ impl ActorState {
         Ok(attempt.map(|(applied, _)| applied))
     }
 
-    /// Publishes the machine version and the halted hierarchies, which a new version resumes.
+    /// Publishes the machine version, the holds and the halted hierarchies, which a new version resumes.
     fn note_halted(&mut self) {
         self.parts.machine_version.store(self.state.machine(), Ordering::Relaxed);
+        *self.parts.holds.lock() = self.state.holds();
         let halted = self.state.view().halted();
         *self.parts.halted.lock() = halted.into_iter().map(|(_, root, index)| (root, index)).collect();
     }
@@ -494,6 +498,7 @@ pub async fn start(
         limits: Arc::default(),
         telling: Arc::new(std::array::from_fn(|_| tokio::sync::Mutex::default())),
         halted: Arc::default(),
+        holds: Arc::default(),
         machine_version: Arc::new(AtomicU32::new(FIRST_MACHINE)),
         unbillable: Arc::default(),
     };

@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::{AppliedProposal, Group, Role, Status};
 use reckoner_raft::machine::Position;
-use reckoner_shard::base::formats::SECOND_MACHINE;
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
@@ -19,7 +19,7 @@ use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
 use reckoner_shard::machine::epochs::TOLD_FOR;
 use reckoner_shard::machine::limits::Limit;
-use reckoner_shard::machine::state::State;
+use reckoner_shard::machine::state::{PendingCatalogue, State};
 use reckoner_shard::machine::totals::Totals;
 use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, oneshot, watch};
@@ -113,6 +113,12 @@ impl Shard {
     /// The machine version that this replica has applied.
     pub fn machine_version(&self) -> u32 {
         self.parts.machine_version.load(Ordering::Relaxed)
+    }
+
+    /// The catalogue versions that are held here, by hash.
+    #[doc(hidden)]
+    pub fn holds(&self) -> Arc<BTreeMap<Hash, PendingCatalogue>> {
+        self.parts.holds.lock().clone()
     }
 
     /// Whether this replica has been seen to have record ids on disk. It is a hint: applying a batch checks it.
@@ -249,9 +255,13 @@ impl Shard {
             return Ok(Err(refusal));
         }
 
-        // A replica of the first release would halt at a command that it cannot decode.
-        let is_newer = |command: &Command| matches!(command, Command::Books(own) if !own.is_of_first_machine());
-        if self.machine_version() < SECOND_MACHINE && commands.iter().any(is_newer) {
+        // A replica of an older release would halt at a command that it cannot decode.
+        let is_newer = |command: &Command| match command {
+            Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
+            Command::IfMatch { .. } => self.machine_version() < THIRD_MACHINE,
+            _ => false,
+        };
+        if commands.iter().any(is_newer) {
             let reason = "this request needs every node to run this release; finish the upgrade first".to_owned();
             return Err(Error::Unavailable { reason });
         }
@@ -269,10 +279,9 @@ impl Shard {
 
         // Clauses are compared with each other and with the price list, as all that was acknowledged before has left
         // them.
-        if !commands
-            .iter()
-            .any(|command| matches!(command, Command::PutContract { .. } | Command::AmendContract { .. }))
-        {
+        if !commands.iter().any(|command| {
+            matches!(command.unconditional(), Command::PutContract { .. } | Command::AmendContract { .. })
+        }) {
             return Ok(Ok(()));
         }
         self.group.read_barrier(PROPOSE_TIMEOUT).await?;

@@ -10,6 +10,7 @@ use reckoner_shard::base::id::ShardId;
 use tokio::sync::Notify;
 
 use super::customer_locks::CustomerLocks;
+use super::job_queue::JobQueue;
 use super::usage::grouping::RequestGroups;
 use super::usage::route_cache::RouteCache;
 use crate::peers::resources::Resources;
@@ -23,6 +24,7 @@ pub struct Context {
     pub routes: RouteCache,
     pub grouping: RequestGroups,
     pub customer_locks: CustomerLocks,
+    pub job_queue: JobQueue,
 }
 
 impl Deref for Context {
@@ -67,6 +69,11 @@ impl Shards {
     /// All of them, by id.
     pub fn all(&self) -> Vec<Shard> {
         self.open.read().values().cloned().collect()
+    }
+
+    /// The highest machine version among the shards that have begun, or 0.
+    pub(crate) fn highest_machine(&self) -> u32 {
+        self.open.read().values().filter(|shard| shard.has_begun()).map(Shard::machine_version).max().unwrap_or(0)
     }
 
     /// A shard could not be opened.

@@ -23,6 +23,7 @@ use reckoner_shard::machine::state::MACHINE_VERSION;
 use crate::base::clock::{Clock, SystemClock};
 use crate::base::datadir::{DataDir, DataDirError};
 use crate::base::fatal_error::FatalError;
+use crate::base::injected_bug::InjectedBug;
 use crate::base::net::Listener;
 use crate::base::workers::ThreadWorkers;
 use crate::peers::channel::connector;
@@ -53,6 +54,8 @@ pub struct Environment {
     pub clock: Arc<dyn Clock>,
     /// Never in service: this node stamps by its own clock, whatever those of the others say.
     pub trusts_own_clock: bool,
+    #[doc(hidden)]
+    pub injected_bug: Option<InjectedBug>,
     /// The newest version of the shards' machine that is supported; another than this code's only where a test
     /// pretends.
     pub machine: u32,
@@ -130,6 +133,7 @@ impl Environment {
             blobs: Arc::new(SledBlobs::open(&open("blobs"), disk).map_err(failed("blobs"))?),
             clock: Arc::new(SystemClock),
             trusts_own_clock: false,
+            injected_bug: None,
             machine: MACHINE_VERSION,
             may_be_old: data.may_be_old(),
             others,

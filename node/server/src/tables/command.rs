@@ -1,17 +1,13 @@
 //! What the meta group replicates: commands, their outcomes, and the tables, all prost messages with a format number.
 //! What a command does is in [`super::state`].
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use prost::Message as _;
 use reckoner_shard::machine::numbering::register::Reservations;
 
 use super::access_rows::{AccessChange, AccessTables};
+pub use super::job_rows::{DocumentRow, JobRow, StepKind, StepRow, StepState, WAVE_MAX};
 use super::numbering::ResumeNumbering;
-
-/// Steps that are carried out together: enough to fill a flush of the log, few enough for one node's connections.
-pub const WAVE_MAX: usize = 128;
 
 /// What is desired of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -153,121 +149,6 @@ pub struct CatalogueRow {
     pub effective: u32,
 }
 
-/// A document of a job; its bytes are a staged blob.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct DocumentRow {
-    /// Catalogue, Hierarchy, Contract or AccountMove.
-    #[prost(string, tag = "1")]
-    pub kind: String,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub hash: Bytes,
-    /// Place in the request.
-    #[prost(uint32, tag = "3")]
-    pub position: u32,
-}
-
-/// What a step does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
-#[repr(i32)]
-pub enum StepKind {
-    Unspecified = 0,
-    /// The blob is on disk at every replica.
-    Stage = 1,
-    /// All shards can have the job's catalogues, and keep them possible.
-    Hold = 2,
-    /// The catalogue has its version number.
-    Register = 3,
-    /// A shard activates the version.
-    Activate = 4,
-    /// The root's shard takes the hierarchy.
-    Hierarchy = 5,
-    /// A shard's directory learns of the hierarchy's accounts.
-    Directory = 6,
-    /// The root's shard takes the contract.
-    Contract = 7,
-    /// An account goes from one hierarchy to another.
-    TransferAccount = 8,
-}
-
-/// Where a step stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
-#[repr(i32)]
-pub enum StepState {
-    Waiting = 0,
-    Done = 1,
-    Refused = 2,
-}
-
-/// A step of a job. Every step is safe to repeat.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct StepRow {
-    #[prost(enumeration = "StepKind", tag = "1")]
-    pub kind: i32,
-    #[prost(string, tag = "2")]
-    pub name: String,
-    /// The shard that it concerns.
-    #[prost(uint32, optional, tag = "3")]
-    pub shard: Option<u32>,
-    /// Index among the job's documents.
-    #[prost(uint32, tag = "4")]
-    pub document: u32,
-    #[prost(enumeration = "StepState", tag = "5")]
-    pub state: i32,
-    /// What came of it.
-    #[prost(string, tag = "6")]
-    pub detail: String,
-    /// The refusal's number in the domain; 0 for none.
-    #[prost(uint32, tag = "7")]
-    pub refusal: u32,
-}
-
-/// An apply job.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct JobRow {
-    /// Chosen by the caller.
-    #[prost(string, tag = "1")]
-    pub id: String,
-    #[prost(message, repeated, tag = "2")]
-    pub documents: Vec<DocumentRow>,
-    #[prost(message, repeated, tag = "3")]
-    pub steps: Vec<StepRow>,
-    /// So many of the first steps are done, at least. Jobs that have ended are asked about often.
-    #[prost(uint32, tag = "4")]
-    pub done: u32,
-}
-
-impl JobRow {
-    /// The first step that is not done, unless one was refused.
-    pub fn next_step(&self) -> Option<usize> {
-        let open = (self.done as usize..self.steps.len()).find(|at| self.steps[*at].state() != StepState::Done)?;
-        (self.steps[open].state() == StepState::Waiting).then_some(open)
-    }
-
-    /// The steps that may be carried out together now: the next one and those behind it of its kind, up to a second
-    /// document of the same name, which has to see what the first one did.
-    pub fn next_wave(&self) -> Vec<usize> {
-        let Some(first) = self.next_step() else { return Vec::new() };
-        let kind = self.steps[first].kind();
-        if kind == StepKind::Register {
-            return vec![first];
-        }
-        let mut names = BTreeMap::new();
-        let open = self.steps.iter().enumerate().skip(first);
-        open.take_while(|(_, step)| {
-            step.kind() == kind && *names.entry(&step.name).or_insert(step.document) == step.document
-        })
-        .filter(|(_, step)| step.state() == StepState::Waiting)
-        .map(|(index, _)| index)
-        .take(WAVE_MAX)
-        .collect()
-    }
-
-    /// Whether nothing more will happen.
-    pub fn ended(&self) -> bool {
-        self.next_step().is_none()
-    }
-}
-
 /// Everything that the meta group knows.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Tables {
@@ -320,6 +201,9 @@ pub struct Tables {
     /// A [`super::numbering::NumberingState`].
     #[prost(bytes = "bytes", tag = "19")]
     pub numbering: Bytes,
+    /// Versions that no shard activated. Their documents are kept, because a shard's log can name them.
+    #[prost(message, repeated, tag = "20")]
+    pub withdrawn: Vec<CatalogueRow>,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -506,6 +390,9 @@ pub struct Register {
     pub hash: Bytes,
     #[prost(uint32, tag = "3")]
     pub effective: u32,
+    /// The number that it must get; 0 for any. The number is taken if another version came after this one's checks.
+    #[prost(uint32, tag = "4")]
+    pub version: u32,
 }
 
 /// What is replicated.
@@ -552,12 +439,21 @@ pub enum Command {
     ReserveNumbers(Reservations),
     #[prost(message, tag = "21")]
     ResumeNumbering(ResumeNumbering),
+    /// Replaces a job that lost against another change. From machine version 3 on.
+    #[prost(message, tag = "22")]
+    ReopenJob(OpenJob),
+    /// Takes back a version that was registered but rejected by all shards. From machine version 3 on.
+    #[prost(message, tag = "23")]
+    Withdraw(CatalogueRow),
 }
 
 /// One entry of the meta group's log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
+    #[prost(
+        oneof = "Command",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+    )]
     pub command: Option<Command>,
 }
 

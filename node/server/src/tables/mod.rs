@@ -2,9 +2,11 @@
 
 pub mod access;
 pub mod access_rows;
+mod catalogues;
 pub mod command;
 pub mod commerce;
 pub mod group;
+mod job_rows;
 pub mod layout;
 pub mod numbering;
 pub mod plan;

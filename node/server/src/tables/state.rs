@@ -11,7 +11,7 @@ use super::access::AccessState;
 use super::access_rows::AccessChange;
 use super::command::{
     CatalogueRow, Command, ConfirmVoters, EndSteps, Entry, FoundCluster, JobRow, Join, NodeRow, NodeSeen, NodeState,
-    OpenJob, Outcome, PlaceReplicas, RangeRow, Register, ReplicasRow, SetNode, StepState, Tables,
+    OpenJob, Outcome, PlaceReplicas, RangeRow, ReplicasRow, SetNode, StepState, Tables,
 };
 use super::commerce::CommerceState;
 use super::numbering::NumberingState;
@@ -77,7 +77,9 @@ impl MetaState {
         let result = match entry.command.ok_or("a metadata log entry has no command")? {
             Command::Found(found) => self.found(found),
             Command::PutNode(put) => self.put_node(put.node.unwrap_or_default()),
-            Command::OpenJob(OpenJob { job }) => self.open_job(job.unwrap_or_default()),
+            Command::OpenJob(OpenJob { job }) => self.open_job(job.unwrap_or_default(), false),
+            Command::ReopenJob(OpenJob { job }) => self.open_job(job.unwrap_or_default(), true),
+            Command::Withdraw(row) => Ok(self.withdraw(row)),
             Command::EndSteps(ended) => self.end_steps(ended),
             Command::Register(register) => self.register(&register),
             Command::Join(join) => self.join(join),
@@ -328,19 +330,24 @@ impl MetaState {
         Ok(Outcome { unchanged, ..Outcome::default() })
     }
 
-    fn open_job(&mut self, job: JobRow) -> Result<Outcome, Refusal> {
-        if let (None, Some(moving)) = (self.job(&job.id), self.tables.moves.first()) {
+    fn open_job(&mut self, job: JobRow, reopens: bool) -> Result<Outcome, Refusal> {
+        let is_new = self.job(&job.id).is_none_or(|known| reopens && known.is_outdated());
+        if let Some(moving) = self.tables.moves.first().filter(|_| is_new) {
             let (first, last) = (moving.first, moving.last);
             let detail = format!("slots {first} to {last} are moving to shard {}; try again", moving.to);
             return Err(Refusal::new(Reason::SlotMoving, detail));
         }
-        if let Some(known) = self.job(&job.id) {
-            if known.documents != job.documents {
-                let detail = format!("job {} already exists with different documents; choose another job id", job.id);
-                return Err(Refusal::new(Reason::VersionConflict, detail));
-            }
+        if let Some(known) = self.job(&job.id)
+            && known.documents != job.documents
+            && (job.request.is_empty() || known.request != job.request)
+        {
+            let detail = format!("job {} already exists with different documents; choose another job id", job.id);
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        if !is_new {
             return Ok(unchanged());
         }
+        self.jobs.retain(|known| known.id != job.id);
         self.jobs.push(Arc::new(job));
         let is_full = |jobs: &[Arc<JobRow>]| {
             jobs.len() > ENDED_JOBS_MAX || jobs.iter().map(|job| job.encoded_len()).sum::<usize>() > JOBS_BYTES_MAX
@@ -369,31 +376,6 @@ impl MetaState {
         }
         job.done = job.steps.iter().take_while(|step| step.state() == StepState::Done).count() as u32;
         Ok(outcome)
-    }
-
-    fn register(&mut self, register: &Register) -> Result<Outcome, Refusal> {
-        let versions = self.tables.catalogues.iter().filter(|row| row.name == register.name);
-        let (count, newest) = (versions.clone().count(), versions.last());
-        if let Some(newest) = self.catalogue(&register.name).filter(|newest| newest.hash == register.hash) {
-            return Ok(Outcome { version: newest.version, ..unchanged() });
-        }
-        if count >= CATALOGUE_VERSIONS_MAX {
-            let detail = format!(
-                "catalogue {} has {count} versions, and the limit is {CATALOGUE_VERSIONS_MAX}; create a catalogue \
-                 with a new name",
-                register.name
-            );
-            return Err(Refusal::new(Reason::LimitReached, detail));
-        }
-        let version = newest.map_or(1, |newest| newest.version + 1);
-        self.tables.catalogues.push(CatalogueRow {
-            name: register.name.clone(),
-            version,
-            hash: register.hash.clone(),
-            effective: register.effective,
-        });
-        self.tables.catalogues.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
-        Ok(Outcome { version, ..Outcome::default() })
     }
 }
 
@@ -427,7 +409,7 @@ pub fn founding(cluster: u128, nodes: Vec<NodeRow>, shards: u32) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::super::command::{DocumentRow, StepEnd, StepKind, StepRow, encode};
+    use super::super::command::{DocumentRow, Register, StepEnd, StepKind, StepRow, encode};
     use super::*;
 
     fn node(id: u64) -> NodeRow {
@@ -527,7 +509,12 @@ mod tests {
     fn catalogue_versions_count_by_content() {
         let mut state = MetaState::default();
         let register = |hash: &'static [u8]| {
-            Command::Register(Register { name: "aws".into(), hash: Bytes::from_static(hash), effective: 24296 })
+            Command::Register(Register {
+                name: "aws".into(),
+                hash: Bytes::from_static(hash),
+                effective: 24296,
+                version: 0,
+            })
         };
         let mut check = |hash, version, unchanged| {
             let outcome = apply(&mut state, register(hash));
@@ -544,8 +531,12 @@ mod tests {
         let mut state = MetaState::default();
         let step = |name: &str| StepRow { kind: StepKind::Stage as i32, name: name.into(), ..StepRow::default() };
         let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), position: 0 };
-        let job =
-            JobRow { id: "j".into(), documents: vec![document], steps: vec![step("a"), step("b"), step("c")], done: 0 };
+        let job = JobRow {
+            id: "j".into(),
+            documents: vec![document],
+            steps: vec![step("a"), step("b"), step("c")],
+            ..JobRow::default()
+        };
         let open = |job: &JobRow| Command::OpenJob(OpenJob { job: Some(job.clone()) });
         assert!(!apply(&mut state, open(&job)).unchanged);
         assert!(apply(&mut state, open(&job)).unchanged);
@@ -574,7 +565,7 @@ mod tests {
                 state: if index < done { StepState::Done } else { StepState::Waiting } as i32,
                 ..StepRow::default()
             });
-            let job = JobRow { id: "j".into(), documents: vec![], steps: rows.collect(), done: 0 };
+            let job = JobRow { id: "j".into(), documents: vec![], steps: rows.collect(), ..JobRow::default() };
             assert_eq!(job.next_wave(), expected, "{steps:?} after {done}");
         }
         use StepKind::{Activate, Hierarchy, Register};

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::catalogue_holds::Requirements;
 use super::roots::Root;
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, MeterId, WaveName};
 use crate::base::refusal::{Reason, Refusal};
@@ -25,8 +27,14 @@ const BACKDATING: &str = "To price past usage, add only the missing SKUs to the 
                           adding them to any newer version";
 
 impl State {
-    /// A version governs cycles from `effective` on, none of which is cut for any hierarchy that uses the catalogue.
-    /// Only a version that adds prices may be backdated. It governs until the next version begins.
+    /// The catalogue versions that are held, by hash.
+    #[doc(hidden)]
+    pub fn holds(&self) -> Arc<BTreeMap<Hash, PendingCatalogue>> {
+        self.pending.clone()
+    }
+
+    /// A version governs cycles from `effective` until the next version begins. It must not change a price in a cycle
+    /// that is cut for any of its customers.
     pub(in crate::machine) fn activate_catalogue(
         &mut self,
         name: &CatalogueName,
@@ -56,19 +64,19 @@ impl State {
         &mut self,
         name: &CatalogueName,
         version: CatalogueVersion,
-        (stages, waves): (u32, &WaveChange),
+        requirements: &Requirements,
         changed_meters: &[MeterId],
     ) -> Result<Done, Refusal> {
-        let newest = self.catalogues.get(name).and_then(|known| known.last());
         let (stamp, hash, effective) = (self.stamp, version.hash, version.effective);
-        if newest.is_some_and(|newest| newest.hash == hash)
+        let current = self.version_at(name, if self.machine >= THIRD_MACHINE { effective } else { CycleId::LAST });
+        if current.is_some_and(|current| current.hash == hash)
             || self.pending.get(&hash).is_some_and(|pending| stamp < pending.until)
         {
             return Ok(Done::Unchanged);
         }
         // This check comes first, so that its cycle is not named after an earlier one that it would reject.
         self.check_meters_unused(name, changed_meters, effective)?;
-        self.check_possible(name, &version, stages, waves)?;
+        self.check_possible(name, &version, requirements)?;
         let pending = Arc::make_mut(&mut self.pending);
         pending.retain(|_, pending| stamp < pending.until);
         pending.insert(
@@ -86,41 +94,43 @@ impl State {
     /// Whether a version can follow those in use.
     fn check_successor(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<Arc<Catalogue>, Refusal> {
         let catalogue = self.compiled.get(&version.hash).expect("an entry's blobs are handed in beside it").clone();
-        if self.may_be_backdated(&catalogue) {
-            let last = CatalogueVersion { effective: CycleId::LAST, ..version.clone() };
-            self.check_possible(name, &last, u32::MAX, &WaveChange::default())?;
-            return check_blob(name, version, &catalogue).map(|()| catalogue);
-        }
-        let last = self.catalogues.get(name).and_then(|known| known.last());
-        let before = last.map(|last| self.compiled.get(&last.hash).expect("every version in use was loaded"));
-        let waves = before.map(|before| before.wave_change(&catalogue)).unwrap_or_default();
-        self.check_possible(name, version, bits_of(&catalogue.stages), &waves)?;
+        let [base, newest] = [catalogue.effective, CycleId::LAST].map(|cycle| self.version_at(name, cycle));
+        let requirements = Requirements::of(&catalogue, base, newest, self.machine);
+        let effective = requirements.effective;
+        self.check_possible(name, &CatalogueVersion { effective, ..version.clone() }, &requirements)?;
         check_blob(name, version, &catalogue)?;
-        if let Some(before) = before {
-            check_meters(before, &catalogue)?;
-            if self.machine == FIRST_MACHINE && !before.changed_meters(&catalogue).is_empty() {
-                let detail = "changing a meter needs every node to run this release; finish the upgrade first";
-                return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
-            }
+        let Some((base, newest)) = base.zip(newest) else { return Ok(catalogue) };
+
+        let refines_meters = !base.changed_meters(&catalogue).is_empty();
+        if newest.effective > effective && (refines_meters || catalogue.meters().len() > base.meters().len()) {
+            let detail = format!(
+                "catalogue '{name}' already has a version effective from {0}, so an earlier version cannot add or \
+                 change a meter; the earliest possible cycle is {0}",
+                newest.effective
+            );
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+        }
+        let previous = self.version_at(name, catalogue.effective.previous()).filter(|_| self.machine >= THIRD_MACHINE);
+        check_meters(base, &catalogue, previous)?;
+        if self.machine == FIRST_MACHINE && refines_meters {
+            let detail = "changing a meter needs every node to run this release; finish the upgrade first";
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
         Ok(catalogue)
     }
 
-    fn may_be_backdated(&self, catalogue: &Catalogue) -> bool {
-        let known = self.catalogues.get(&catalogue.name).map_or(&[][..], Vec::as_slice);
-        let [base, newest] = [catalogue.effective, CycleId::LAST]
-            .map(|cycle| self.compiled.get(&known.iter().rfind(|own| own.effective <= cycle)?.hash));
-        self.machine > FIRST_MACHINE
-            && base.zip(newest).is_some_and(|(base, newest)| catalogue.may_be_backdated(base, newest))
+    /// The version that applies to a cycle, for customers that no version excludes.
+    fn version_at(&self, name: &CatalogueName, cycle: CycleId) -> Option<&Catalogue> {
+        let version = self.catalogues.get(name)?.iter().rfind(|version| version.effective <= cycle)?;
+        Some(self.compiled.get(&version.hash).expect("every version in use was loaded"))
     }
 
-    /// What of that depends on this shard alone.
+    /// The checks that depend on this shard's state.
     fn check_possible(
         &self,
         name: &CatalogueName,
         version: &CatalogueVersion,
-        stages: u32,
-        waves: &WaveChange,
+        Requirements { stages, waves, changes_from, .. }: &Requirements,
     ) -> Result<(), Refusal> {
         if self.identity.is_none() {
             let detail = format!("shard {} is still being set up and serves no customers yet; try again", self.shard);
@@ -134,9 +144,9 @@ impl State {
         self.check_version(name, known, version)?;
         self.check_waves(name, version, waves)?;
         if !waves.keeps_prices {
-            self.check_not_closed(name, version)?;
+            self.check_not_closed(name, known, version, *changes_from)?;
         }
-        self.check_contracts(name, version, stages)
+        self.check_contracts(name, version, *stages)
     }
 
     fn check_version(
@@ -155,7 +165,7 @@ impl State {
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 
-        // Version numbers must rise, and effective cycles must not go back.
+        // Version numbers must rise.
         if let Some(last) = known.iter().max_by_key(|own| own.version).filter(|last| version.version <= last.version) {
             let detail = format!(
                 "version {} of catalogue '{name}' is already active; a new version must have a higher number",
@@ -163,10 +173,11 @@ impl State {
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        if let Some(latest) = known.last().map(|last| last.effective).filter(|latest| version.effective < *latest) {
+        let bound = if self.machine >= THIRD_MACHINE { known.first() } else { known.last() };
+        if let Some(earliest) = bound.map(|bound| bound.effective).filter(|earliest| version.effective < *earliest) {
             let detail = format!(
-                "catalogue '{name}' already has a version effective from {latest}, so a new version cannot take effect \
-                 in {}; the earliest possible cycle is {latest}. {BACKDATING}",
+                "catalogue '{name}' already has a version effective from {earliest}, so a new version cannot take effect \
+                 in {}; the earliest possible cycle is {earliest}. {BACKDATING}",
                 version.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
@@ -184,10 +195,25 @@ impl State {
 
     /// A version must not change the prices of a closed cycle. A customer's last cycle can close early, so it keeps
     /// the version of its cutoff and does not block other customers.
-    fn check_not_closed(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<(), Refusal> {
-        let open = |row: &Root| row.open().min(row.last().unwrap_or(CycleId::LAST));
+    fn check_not_closed(
+        &self,
+        name: &CatalogueName,
+        known: &[CatalogueVersion],
+        version: &CatalogueVersion,
+        changes_from: Option<Timestamp>,
+    ) -> Result<(), Refusal> {
+        let open = first_changeable;
         let has_closed = |row: &Root| row.first() < open(row) || self.machine == FIRST_MACHINE;
+        let later = &known[known.partition_point(|known| known.effective <= version.effective)..];
+        let is_repriced = |row: &Root| {
+            let until = later.iter().find(|next| next.is_for(row.name())).map_or(CycleId::LAST, |next| next.effective);
+            row.first() < until && changes_from.is_none_or(|day| day < row.calendar().start(open(row).min(until)))
+        };
         let closed = self.customers(name, version).filter(|row| version.effective < open(row) && has_closed(row));
+        let closed = closed.filter(|row| is_repriced(row));
+        if let Some(day) = changes_from {
+            return check_day_open(name, day, &Vec::from_iter(closed));
+        }
         let closed: Vec<(CycleId, &str)> = closed.map(|row| (open(row), row.name().as_str())).collect();
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
@@ -329,6 +355,27 @@ impl State {
     }
 }
 
+/// The first cycle whose prices can still change for a customer.
+pub(in crate::machine) fn first_changeable(root: &Root) -> CycleId {
+    root.open().min(root.last().unwrap_or(CycleId::LAST))
+}
+
+/// `closed` are the customers that have closed a cycle that ends after `day`.
+fn check_day_open(name: &CatalogueName, day: Timestamp, closed: &[&Root]) -> Result<(), Refusal> {
+    let Some(earliest) = closed.iter().map(|root| root.calendar().start(first_changeable(root))).max() else {
+        return Ok(());
+    };
+    let detail = format!(
+        "the prices of catalogue '{name}' cannot change on {}, because that day is in a closed cycle for {} customers: \
+         {}; the earliest possible day is {}",
+        day.date(),
+        closed.len(),
+        listed(&Vec::from_iter(closed.iter().map(|root| root.name().as_str()))),
+        earliest.date()
+    );
+    Err(Refusal::new(Reason::EffectiveTooEarly, detail))
+}
+
 /// Whether a customer has closed a cycle from `from` on that is not known to be live. Only the stored pages tell that
 /// of a plain customer.
 fn may_have_closed_in_shadow(root: &Root, from: CycleId) -> bool {
@@ -360,7 +407,7 @@ fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Cata
 }
 
 /// Counters outlive versions, so a declared meter stays and can only be refined.
-fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
+fn check_meters(before: &Catalogue, next: &Catalogue, previous: Option<&Catalogue>) -> Result<(), Refusal> {
     let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
 
     // Contracts depend on the currency and the fees.
@@ -377,10 +424,7 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
         ));
     }
 
-    if let Some(why) = before.plans_conflict(&next.plan_versions(), next.effective) {
-        return conflict(why);
-    }
-    if let Some(why) = crate::pricing::shared_terms::conflict(&before.shared, &next.shared, next.effective) {
+    if let Some(why) = before.history_conflict(next, previous) {
         return conflict(why);
     }
 
@@ -445,5 +489,13 @@ pub(in crate::machine) fn needed_blob(command: &Command) -> Option<Hash> {
     match command {
         Command::ActivateCatalogue { hash, .. } => Some(*hash),
         _ => None,
+    }
+}
+
+impl PendingCatalogue {
+    /// When the hold was placed.
+    #[doc(hidden)]
+    pub fn since(&self) -> Timestamp {
+        Timestamp(self.until.0.saturating_sub(PENDING_MAX))
     }
 }

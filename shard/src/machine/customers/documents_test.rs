@@ -263,6 +263,7 @@ fn what_a_price_list_is_for_waits_while_others_are_asked() {
             not_for,
             changed_meters: Vec::new(),
             waves: Box::default(),
+            changes_from: None,
             holds,
         }
     };

@@ -43,8 +43,9 @@ fn command(Amendment { document, replaces, .. }: Amendment) -> Command {
 }
 
 fn prepare(shard: &mut TestShard, request: &GrantRequest) -> Result<Command, Reason> {
-    let granted = shard.state.view().grant(&account("acme"), request, shard.stamp.cycle(), &shard.blobs);
-    granted.map(|(amendment, _)| command(amendment)).map_err(|refusal| refusal.reason)
+    let view = shard.state.view();
+    let granted = view.grant(&account("acme"), request, shard.stamp.cycle(), &shard.blobs);
+    granted.and_then(|(amendment, _)| view.grant_command(amendment)).map_err(|refusal| refusal.reason)
 }
 
 fn grant(store: &mut TestBillStore, request: &GrantRequest) -> Result<Done, Reason> {
@@ -97,6 +98,16 @@ fn a_grant_lasts_for_its_months_however_often_it_is_repeated() {
         });
         assert_eq!(bills.concat(), money(&expected), "{request:?}");
     }
+}
+
+#[test]
+fn a_grant_that_a_close_overtakes_is_prepared_again_for_the_next_cycle() {
+    let (mut store, request) = (TestBillStore::new(None), clause("promo", Benefit::AmountOff(amount("30")), Some(1)));
+    let overtaken = prepare(&mut store.shard, &request).unwrap();
+    assert_eq!(bill_100(&mut store, "2024-09"), money(&["100"]));
+    assert_eq!(store.shard.command(overtaken), Err(Reason::PreconditionFailed));
+    assert_eq!(grant(&mut store, &request), Ok(Done::Changed));
+    assert_eq!(bill_100(&mut store, "2024-10"), money(&["70"]));
 }
 
 #[test]

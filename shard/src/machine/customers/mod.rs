@@ -2,9 +2,12 @@
 
 pub mod amendment;
 mod auto_top_up;
+pub(super) mod catalogue_holds;
 pub mod catalogues;
 mod corrected_contract;
 pub mod enrolment;
+#[doc(hidden)]
+pub mod etags;
 pub mod hierarchies;
 pub(super) mod profile_table;
 pub mod profiles;
@@ -15,6 +18,8 @@ mod unbilled_terms;
 mod versions;
 mod waves;
 
+#[cfg(test)]
+mod changes_test;
 #[cfg(test)]
 mod documents_test;
 #[cfg(test)]

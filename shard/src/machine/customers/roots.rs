@@ -163,7 +163,7 @@ impl Cohort {
 }
 
 /// The hierarchies of one slot. Numbers never change.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Roots {
     all: Chunks<Root>,
     numbers: SortedMap<AccountId, u32>,

@@ -180,21 +180,35 @@ fn to_wire(command: &Command) -> wire::Command {
             let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
             Kind::ActivateCatalogue(version_to_wire(name, &version))
         }
-        Command::HoldCatalogue { name, hash, effective, stages, not_for, changed_meters, waves, holds } => {
-            Kind::HoldCatalogue(wire::HoldCatalogue {
-                not_for: not_for.iter().map(ToString::to_string).collect(),
-                name: name.to_string(),
-                hash: hash.to_vec(),
-                effective: effective.ordinal(),
-                stages: *stages,
-                changed_meters: changed_meters.iter().map(ToString::to_string).collect(),
-                dropped_waves: waves.dropped.iter().map(ToString::to_string).collect(),
-                waves_going_live: waves.going_live.iter().map(ToString::to_string).collect(),
-                waves_going_shadow: waves.going_shadow.iter().map(ToString::to_string).collect(),
-                keeps_prices: waves.keeps_prices,
-                holds: *holds,
-            })
-        }
+        Command::IfMatch { root, etags, command } => Kind::IfMatch(wire::IfMatch {
+            root: root.to_string(),
+            etags: etags.clone(),
+            command: to_wire(command).into(),
+        }),
+        Command::HoldCatalogue {
+            name,
+            hash,
+            effective,
+            stages,
+            not_for,
+            changed_meters,
+            waves,
+            changes_from,
+            holds,
+        } => Kind::HoldCatalogue(wire::HoldCatalogue {
+            not_for: not_for.iter().map(ToString::to_string).collect(),
+            name: name.to_string(),
+            hash: hash.to_vec(),
+            effective: effective.ordinal(),
+            stages: *stages,
+            changed_meters: changed_meters.iter().map(ToString::to_string).collect(),
+            dropped_waves: waves.dropped.iter().map(ToString::to_string).collect(),
+            waves_going_live: waves.going_live.iter().map(ToString::to_string).collect(),
+            waves_going_shadow: waves.going_shadow.iter().map(ToString::to_string).collect(),
+            keeps_prices: waves.keeps_prices,
+            changes_from: changes_from.map(|day| day.0),
+            holds: *holds,
+        }),
 
         // Plain customers come and are billed many at a time.
         Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
@@ -318,8 +332,12 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
                 going_shadow: waves(&hold.waves_going_shadow)?,
                 keeps_prices: hold.keeps_prices,
             }),
+            changes_from: hold.changes_from.map(|day| Timestamp(day).check_range("day")).transpose().map_err(text)?,
             holds: hold.holds,
         },
+        Kind::IfMatch(wire::IfMatch { root, etags, command }) => {
+            Command::IfMatch { root: account(&root)?, etags, command: Box::new(from_wire(*command)?) }
+        }
 
         // Plain customers come and are billed many at a time.
         Kind::Enrol(enrol) => enrol.command()?,

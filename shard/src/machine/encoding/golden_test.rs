@@ -114,8 +114,14 @@ fn history() -> Vec<TestShard> {
         not_for: Arc::default(),
         changed_meters: Vec::new(),
         waves: Box::default(),
+        changes_from: None,
         holds: true,
     });
+
+    // A conditional change adds an account. The log pins the ETag's value.
+    let etag = store.shard.state.view().etag(&account("globex")).unwrap();
+    let document = hierarchy("globex", "2024-09", r#","accounts":[{"id":"g"},{"id":"h"}]"#);
+    store.shard.ok(Command::PutHierarchy { document, job: String::new() }.if_match(&account("globex"), &etag));
 
     // Account b transfers to globex before October closes.
     let transfer = AccountTransfer {
@@ -433,6 +439,7 @@ fn kind(command: &Command) -> &'static str {
         Command::GrantNumbers(_) => "grant-numbers",
         Command::Offboard(_) => "offboard",
         Command::TakeOver(_) => "take-over",
+        Command::IfMatch { .. } => "if-match",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -440,7 +447,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 34;
+const KINDS: usize = 35;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50, 55"
+                33, 34, 40, 45, 50, 55, 56"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -93,7 +93,20 @@ pub mod command {
         Offboard(Vec<u8>),
         #[prost(bytes, tag = "55")]
         TakeOver(Vec<u8>),
+        #[prost(message, tag = "56")]
+        IfMatch(super::IfMatch),
     }
+}
+
+#[derive(Clone, PartialEq, Message)]
+#[non_exhaustive]
+pub struct IfMatch {
+    #[prost(string, tag = "1")]
+    pub root: String,
+    #[prost(string, tag = "2")]
+    pub etags: String,
+    #[prost(message, required, boxed, tag = "3")]
+    pub command: Box<Command>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -55,6 +55,8 @@ pub struct HoldCatalogue {
     pub keeps_prices: bool,
     #[prost(string, repeated, tag = "64")]
     pub waves_going_shadow: Vec<String>,
+    #[prost(sint64, optional, tag = "65")]
+    pub changes_from: Option<i64>,
 }
 
 /// A catalogue version that is about to come into force.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::CatalogueName;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
@@ -68,7 +69,10 @@ impl RunContext<'_> {
         // Prices that were added since the close apply to the usage that had none.
         let adds_prices = |version: &&CatalogueVersion| {
             let [added, billed] = [&version.hash, &inputs.catalogue_hash].map(|hash| self.blobs.catalogue(hash));
-            added.zip(billed).is_some_and(|(added, billed)| added.extends(&billed))
+            added.zip(billed).is_some_and(|(added, billed)| {
+                let period = row.hierarchy.calendar.period(cycle);
+                added.extends(&billed) || self.machine >= THIRD_MACHINE && added.extends_during(&billed, &period)
+            })
         };
         if let Some(version) = self
             .version(row, cycle)

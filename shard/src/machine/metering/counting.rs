@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::early_attributes::{definition_of, dimensions_in_cycle};
 use super::record::{Record, check_kind, note};
+use super::seller_limits::Catalogues;
 use super::target::Target;
 use super::window::Window;
 use crate::base::calendar::Calendar;
@@ -22,7 +23,7 @@ use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
 use crate::pricing::spread::parts_by_bucket;
 use crate::usage::counter::{BUCKET_CELLS_MAX, CYCLES_AHEAD_MAX, LATE_CELLS_MAX, SideKey, add, lane_of, raise};
-use crate::usage::observation::{Join, ObservationKey};
+use crate::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
 use crate::usage::record::check_times;
 use crate::usage::series::{Dimensions, dimensions_hash};
 
@@ -38,15 +39,20 @@ pub(super) struct CountResult {
 }
 
 /// Counts a record.
-pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -> Result<CountResult, Refusal> {
+pub(super) fn count(
+    live: &mut LiveSlot,
+    record: &Record<'_>,
+    window: &Window,
+    catalogues: &Catalogues<'_>,
+) -> Result<CountResult, Refusal> {
     check_times(record.start, record.end)?;
     let target = record.owner(live)?;
     if let Some(dimensions) = dimensions_in_cycle(&live.data, record, &target) {
-        return count_under(live, record, &dimensions, window);
+        return count_under(live, record, &dimensions, window, catalogues);
     }
     let own = &live.data.meters[usize::from(record.target.meter)];
     if let Some(end) = record.end.filter(|end| own.spreads && *end > record.start) {
-        return count_spread(live, record, end, window);
+        return count_spread(live, record, end, window, catalogues);
     }
     let data = &live.data;
     let root = target.root(data);
@@ -85,8 +91,8 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -
     }
 
     // Room for all of it.
-    target.check_room(data)?;
-    address.check_room(data, usize::from(old.is_none()))?;
+    target.check_room(live, catalogues)?;
+    address.check_room(data, usize::from(old.is_none()), (target.meter, catalogues))?;
     let open = data.roots[root].open().ordinal();
     // A late change of a level that is carried on changes it in all cycles since: those that are closed have a
     // correction too, the open one begins with it. It is kept once, under the cycle that was open when it came.
@@ -96,6 +102,8 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, window: &Window) -
     if let Some((at, observation, join)) = &noted {
         let number = target.number.unwrap_or(u32::MAX);
         let table = if late { &data.counters.late_observations } else { &data.counters.observations };
+        let stored = table.len().max(if carried { data.counters.observations.len() } else { 0 });
+        catalogues.check_share(data, target.meter, "individually stored values", (stored + 1, OBSERVATIONS_MAX))?;
         table.check_room(&key(number, noted_under, *at), *join)?;
         if carried {
             data.counters.observations.check_room(&key(number, open, *at), *join)?;
@@ -145,10 +153,11 @@ fn count_under(
     record: &Record<'_>,
     dimensions: &Dimensions,
     window: &Window,
+    catalogues: &Catalogues<'_>,
 ) -> Result<CountResult, Refusal> {
     let definition = definition_of(dimensions);
     let target = Target { metric: None, number: None, hash: dimensions_hash(&definition), ..record.target };
-    let counted = count(live, &Record { target, definition: Some(&definition), ..*record }, window)?;
+    let counted = count(live, &Record { target, definition: Some(&definition), ..*record }, window, catalogues)?;
     Ok(CountResult { series: record.target.number.unwrap_or(u32::MAX), ..counted })
 }
 
@@ -177,12 +186,19 @@ impl CounterAddress {
     }
 
     /// Whether there is room for new counters like this one.
-    pub fn check_room(&self, data: &SlotData, more: usize) -> Result<(), Refusal> {
-        match (self.late, self.bucket) {
-            (true, _) => data.counters.late.check_room(more, LATE_CELLS_MAX),
-            (false, Some(_)) => data.counters.buckets.check_room(more, BUCKET_CELLS_MAX),
-            (false, None) => Ok(()),
-        }
+    pub fn check_room(
+        &self,
+        data: &SlotData,
+        more: usize,
+        (meter, catalogues): (u16, &Catalogues<'_>),
+    ) -> Result<(), Refusal> {
+        let (table, max) = match (self.late, self.bucket) {
+            (true, _) if more > 0 => (&data.counters.late, LATE_CELLS_MAX),
+            (false, Some(_)) if more > 0 => (&data.counters.buckets, BUCKET_CELLS_MAX),
+            _ => return Ok(()),
+        };
+        catalogues.check_share(data, meter, "stored usage totals", (table.len() + more, max))?;
+        table.check_room(more, max)
     }
 
     /// Makes `sum` its value and counts one record more.
@@ -290,6 +306,7 @@ fn count_spread(
     record: &Record<'_>,
     end: Timestamp,
     window: &Window,
+    catalogues: &Catalogues<'_>,
 ) -> Result<CountResult, Refusal> {
     let meter = live.data.meters[usize::from(record.target.meter)].clone();
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
@@ -336,8 +353,8 @@ fn count_spread(
         }
         late += usize::from(old.is_none() && address.late);
         buckets += usize::from(old.is_none() && !address.late);
-        address.check_room(&live.data, if address.late { late } else { buckets })?;
-        share.target.check_room(&live.data)?;
+        address.check_room(&live.data, if address.late { late } else { buckets }, (share.target.meter, catalogues))?;
+        share.target.check_room(live, catalogues)?;
     }
 
     // From here on nothing is refused.

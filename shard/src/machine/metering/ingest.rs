@@ -10,7 +10,8 @@ use super::id_store::IdStore;
 use super::read_ahead::SEGMENTS_TOGETHER;
 use super::record::{Record, RecordName};
 use super::sealing::SEALING_MACHINE;
-use super::target::{Catalogues, Target, account_of, unknown_account};
+use super::seller_limits::Catalogues;
+use super::target::{Target, account_of, unknown_account};
 use super::window::Window;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -154,11 +155,20 @@ impl State {
         let live = self.slots[usize::from(segment.slot.0)].as_deref_mut().expect("the slot is there");
         live.thaw();
         let (meters, metrics) = (live.data.meters.len(), live.data.series.metrics.len());
-        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
+        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled, machine: self.machine };
         let define = |definition| Target::of_definition(live, &catalogues, definition);
         defined.clear();
         defined.extend(segment.definitions.iter().map(define));
-        let mut counting = SegmentCounter { live, window, segment, defined, ranges: Ranges::default(), newest: 0 };
+        let mut counting = SegmentCounter {
+            live,
+            catalogues,
+            is_simulation: self.is_simulation,
+            window,
+            segment,
+            defined,
+            ranges: Ranges::default(),
+            newest: 0,
+        };
 
         // The mode decides how duplicates are detected.
         match segment.mode {
@@ -287,6 +297,8 @@ enum Order {
 /// Counts one segment.
 pub(super) struct SegmentCounter<'a> {
     pub live: &'a mut LiveSlot,
+    pub catalogues: Catalogues<'a>,
+    is_simulation: bool,
     pub window: &'a mut Window,
     pub segment: &'a Segment<'a>,
     /// What the definitions came to.
@@ -329,7 +341,10 @@ impl<'a> SegmentCounter<'a> {
 
     /// Counts a record with every check, and learns the number of its series.
     pub(super) fn count(&mut self, at: usize, record: &Record<'_>) -> Result<Verdict, Refusal> {
-        let counted = count(self.live, record, self.window)?;
+        if !self.is_simulation {
+            self.catalogues.check_not_earnings(&self.live.data, record.target.meter)?;
+        }
+        let counted = count(self.live, record, self.window, &self.catalogues)?;
         self.newest = self.newest.max(counted.cycle);
         if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)
             && let Ok(target) = &mut self.defined[index as usize]
@@ -470,7 +485,7 @@ impl<'a> SegmentCounter<'a> {
         let counts = ahead <= 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running;
         let is_plain =
             if meter.changes.is_empty() { meter.is_plain() } else { meter.is_plain_in(ordinal, &data.series, series) };
-        if !counts || meta.checked() || !is_plain || ordinal < meter.since || quantity < 0 {
+        if !counts || meta.checked() || !is_plain || meter.is_signed || ordinal < meter.since || quantity < 0 {
             return false;
         }
         let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::counting::check_since;
 use super::early_attributes::definition_of;
-use super::target::{Catalogues, Target};
+use super::seller_limits::Catalogues;
+use super::target::Target;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::machine::encoding::snapshot_rows::{cell_from_wire, dimensions_from_wire, observation_from_wire};
@@ -74,7 +75,7 @@ fn check(
     let scale = catalogue.meter(catalogue.meter_by_id(id).ok_or_else(other_meter)?).scale as u8;
     let dimensions = dimensions_from_wire(series.dimensions.as_ref().ok_or_else(other_meter)?);
     let target = Target::of_member(live, catalogues, member, &Definition { scale, ..definition_of(&dimensions) })?;
-    target.check_room(&live.data)?;
+    target.check_room(live, catalogues)?;
 
     let (data, ordinal) = (&live.data, cycle.ordinal());
     let meter = &data.meters[usize::from(target.meter)];

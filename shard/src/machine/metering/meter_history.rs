@@ -116,14 +116,23 @@ impl State {
 }
 
 impl SlotData {
-    fn meter_numbers(&self, catalogue: &CatalogueName, ids: &BTreeSet<&MeterId>) -> BTreeSet<u16> {
+    pub(in crate::machine) fn meter_numbers(
+        &self,
+        catalogue: &CatalogueName,
+        ids: &BTreeSet<&MeterId>,
+    ) -> BTreeSet<u16> {
         let is_wanted =
             |row: &MeterRow| ids.contains(&row.id) && self.catalogues[usize::from(row.catalogue)] == *catalogue;
         (0..).zip(self.meters.iter()).filter(|(_, row)| is_wanted(row)).map(|(number, _)| number).collect()
     }
 
     /// The series of some meters, each with the ordinals of the open cycles from `first` in which it has counters.
-    fn usage_since(&self, meters: BTreeSet<u16>, first: CycleId, now: Timestamp) -> impl Iterator<Item = (u32, u32)> {
+    pub(in crate::machine) fn usage_since(
+        &self,
+        meters: BTreeSet<u16>,
+        first: CycleId,
+        now: Timestamp,
+    ) -> impl Iterator<Item = (u32, u32)> {
         let count = if meters.is_empty() { 0 } else { self.series.rows.len() as u32 };
         let running = ordinal_at(now, &Calendar::default());
         let all = (0..count).map(|series| (series, self.series.meta_of(series)));

@@ -117,6 +117,7 @@ fn a_change_needs_a_cycle_without_usage() {
                 not_for,
                 changed_meters,
                 waves: Box::default(),
+                changes_from: None,
                 holds: true,
             }
         };

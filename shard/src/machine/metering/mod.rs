@@ -3,6 +3,7 @@
 mod by_id;
 pub(super) mod compact;
 mod counting;
+mod dry_run;
 mod early_attributes;
 pub mod epochs;
 mod first_use;
@@ -17,6 +18,7 @@ mod read_ahead;
 mod record;
 mod restating;
 pub mod sealing;
+pub(super) mod seller_limits;
 pub(super) mod target;
 mod window;
 
@@ -34,5 +36,7 @@ pub(super) mod random_usage_test;
 mod restating_test;
 #[cfg(test)]
 mod sealing_test;
+#[cfg(test)]
+mod seller_limits_test;
 #[cfg(test)]
 mod spread_test;

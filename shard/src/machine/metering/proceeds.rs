@@ -2,7 +2,8 @@
 
 use super::counting::count;
 use super::record::{Record, RecordName};
-use super::target::{Catalogues, Target};
+use super::seller_limits::Catalogues;
+use super::target::Target;
 use super::window::Window;
 use crate::base::money::{Money, SCALE};
 use crate::base::refusal::{Reason, Refusal};
@@ -36,7 +37,7 @@ pub(in crate::machine) fn count_proceeds(
             amount: None,
             corrected: &[],
         };
-        count(live, &record, &window).map(drop)
+        count(live, &record, &window, catalogues).map(drop)
     };
     add(&proceeds, amount)?;
     add(&commission, amount).inspect_err(|_| add(&proceeds, -amount).expect("the counter had this value just now"))

@@ -53,7 +53,11 @@ impl SegmentCounter<'_> {
         let mut stated = LastTotal { total, end: record.end.unwrap_or(record.start), as_of };
         let difference = match data.last_totals.get(&key) {
             None if data.last_totals.is_full() => return Err(no_room()),
-            None => total,
+            None => {
+                let needed = (data.last_totals.count() + 1, LAST_TOTALS_MAX);
+                self.catalogues.check_share(data, owner.meter, "restated totals", needed)?;
+                total
+            }
             Some(last) => {
                 check_replaces(meter, &stated, &last)?;
                 stated.as_of = as_of.max(last.as_of);

@@ -1,13 +1,12 @@
 //! Which series a record counts in. A series gets its number with its first counted record: until then nothing of it is
 //! kept, so that a refused record leaves nothing behind.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::seller_limits::Catalogues;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, Slot};
+use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::machine::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
@@ -32,12 +31,6 @@ pub(super) struct Target {
     pub number: Option<u32>,
     /// Of the dimensions; the same in every slot.
     pub hash: u64,
-}
-
-/// The catalogue versions in use, with their compiled forms.
-pub(in crate::machine) struct Catalogues<'a> {
-    pub versions: &'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
-    pub compiled: &'a BTreeMap<Hash, Arc<Catalogue>>,
 }
 
 impl Target {
@@ -139,12 +132,15 @@ impl Target {
     }
 
     /// Whether the slot has room for the series, so that [`Target::number_in`] cannot fail.
-    pub fn check_room(&self, data: &SlotData) -> Result<(), Refusal> {
+    pub fn check_room(&self, live: &LiveSlot, catalogues: &Catalogues<'_>) -> Result<(), Refusal> {
         if self.number.is_some() {
             return Ok(());
         }
+        let data = &live.data;
         let member = &data.series.members[self.member as usize];
-        if member.series >= SERIES_PER_ACCOUNT_MAX {
+        if member.series >= SERIES_PER_ACCOUNT_MAX
+            && catalogues.series_of_same_seller(live, self.member, self.meter) >= SERIES_PER_ACCOUNT_MAX
+        {
             let detail = format!(
                 "account '{}' has reached the limit of {SERIES_PER_ACCOUNT_MAX} series (distinct combinations of usage \
                  dimensions); remove attributes that have a unique value in every record",
@@ -159,6 +155,7 @@ impl Target {
             ("dimension combinations", metrics, METRICS_PER_SLOT_MAX),
             ("series", data.series.rows.len(), SERIES_PER_SLOT_MAX),
         ] {
+            catalogues.check_share(data, self.meter, what, (count + 1, max))?;
             if count >= max {
                 let detail = format!(
                     "the customer's slot (data partition) has reached the limit of {max} {what}; split the hierarchy"

@@ -14,7 +14,7 @@ use crate::contract::agreement::Agreements;
 use crate::contract::currency::Exchange;
 use crate::machine::command::Done;
 use crate::machine::metering::proceeds::count_proceeds;
-use crate::machine::metering::target::Catalogues;
+use crate::machine::metering::seller_limits::Catalogues;
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State};
 use crate::placement::slot_of;
@@ -151,7 +151,7 @@ impl State {
             return Err(reject("it is in shadow, so its statements would not be paid; take its wave live".to_owned()));
         }
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the seller was just found");
-        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
+        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled, machine: self.machine };
         count_proceeds(live, (&catalogues, catalogue), (listing, amount), (at, self.stamp, self.machine))
     }
 }

@@ -13,7 +13,7 @@ use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::Done;
 use crate::machine::encoding::wire_state::Archive;
 use crate::machine::metering::load::load;
-use crate::machine::metering::target::Catalogues;
+use crate::machine::metering::seller_limits::Catalogues;
 use crate::machine::query::View;
 use crate::machine::state::State;
 use crate::placement::slot_of;
@@ -65,7 +65,7 @@ impl State {
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
+        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled, machine: self.machine };
         let catalogue = self.compiled.get(&inputs.catalogue_hash).expect("every version in use was loaded");
         load(live, (&catalogues, catalogue), (number, cycle), &archive.series, clears).map(|()| Done::Changed)
     }

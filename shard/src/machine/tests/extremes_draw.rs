@@ -376,6 +376,7 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
                     not_for: (0..draw.below(2)).map(|_| draw.root()).collect(),
                     changed_meters: Vec::new(),
                     waves: Box::default(),
+                    changes_from: None,
                     holds: draw.one_in(2),
                 },
                 _ => Command::ActivateCatalogue { name, version, hash, effective },

@@ -185,6 +185,8 @@ pub struct NodeFacts {
     pub unreadable_bills: Option<String>,
     /// Nodes that were rolled back too late: they cannot read what this node sends.
     pub outdated_nodes: Vec<u64>,
+    /// Holds of jobs that keep other work waiting, as sentences.
+    pub holds: Vec<String>,
 }
 
 /// What is wrong with a node, the worst first.
@@ -213,7 +215,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
     }
 
-    facts.clocks.iter().for_each(|clock| findings.add_text(Severity::Warning, clock));
+    facts.clocks.iter().chain(&facts.holds).for_each(|text| findings.add_text(Severity::Warning, text));
     for node in &facts.outdated_nodes {
         let text = format!("node {node} runs a version too old for the cluster's storage format; upgrade the node");
         findings.add_text(Severity::Unprotected, text);
@@ -502,6 +504,7 @@ impl Context {
             is_short_of_memory: self.admission.memory_is_short(),
             is_short_of_disk: self.disks.is_short(),
             clocks: clock_sync::errors(self, &self.voters()),
+            holds: super::holds::blocking(self),
             log_waits: self.host.log_waits(),
             lost_documents: self.lost_documents.lock().clone(),
             unreadable_bills: self.unreadable_bills.lock().clone(),

@@ -23,6 +23,7 @@ use super::cluster;
 use super::health::Finding;
 use crate::api::wire;
 use crate::apply::job::DOCUMENT_BYTES_MAX;
+use crate::apply::{opening, rehearsal};
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal::Internal;
 use crate::base::internal::{
@@ -33,7 +34,10 @@ use crate::base::internal::{
     ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply,
     TransferLeadershipRequest,
 };
-use crate::base::internal::{FindPayersReply, FindPayersRequest};
+use crate::base::internal::{
+    FindPayersReply, FindPayersRequest, OpenJobReply, OpenJobRequest, RehearseReply, RehearseRequest, ShardFactsReply,
+    ShardFactsRequest,
+};
 use crate::drive::moves::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
@@ -43,7 +47,7 @@ use crate::routing::context::Context;
 use crate::routing::payer_search;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
-use crate::routing::{directory, epochs, identity_check, numbers};
+use crate::routing::{directory, epochs, identity_check, numbers, shard_facts};
 use crate::tables::access_rows::AccessChange;
 use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
 use crate::tables::commerce::CommerceChange;
@@ -179,6 +183,7 @@ impl Internal for InternalService {
             machine,
             disk_is_short,
             format,
+            shard_machine: self.0.shards.highest_machine(),
         }))
     }
 
@@ -265,6 +270,19 @@ impl Internal for InternalService {
 
     async fn find_payers(&self, request: Request<FindPayersRequest>) -> Result<Response<FindPayersReply>, Status> {
         Ok(Response::new(payer_search::here(&self.0, request.into_inner()).await?))
+    }
+
+    async fn open_job(&self, request: Request<OpenJobRequest>) -> Result<Response<OpenJobReply>, Status> {
+        opening::open(&self.0, request.into_inner()).await?;
+        Ok(Response::new(OpenJobReply {}))
+    }
+
+    async fn rehearse(&self, request: Request<RehearseRequest>) -> Result<Response<RehearseReply>, Status> {
+        Ok(Response::new(rehearsal::for_peer(&self.0, request.into_inner()).await?))
+    }
+
+    async fn shard_facts(&self, request: Request<ShardFactsRequest>) -> Result<Response<ShardFactsReply>, Status> {
+        Ok(Response::new(shard_facts::here(&self.0, request.into_inner()).await?))
     }
 
     async fn roots(&self, request: Request<RootsRequest>) -> Result<Response<RootsPart>, Status> {

@@ -4,6 +4,7 @@ pub(super) mod access;
 pub mod backup;
 pub mod cluster;
 pub mod health;
+mod holds;
 pub mod internal;
 pub mod metrics;
 pub mod nodes;

@@ -179,7 +179,7 @@ impl AccountReader<'_> {
             hierarchies.extend(part.rows.into_iter().filter_map(|row| Some(*row.hierarchy?)));
         }
         hierarchies.sort_by(|one, other| one.customer.cmp(&other.customer));
-        Ok(ListAccountsReply { customers: hierarchies, accounts: Vec::new(), next_page_token, positions })
+        Ok(ListAccountsReply { customers: hierarchies, accounts: Vec::new(), next_page_token, positions, etag: None })
     }
 
     pub async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
@@ -282,6 +282,7 @@ impl AccountReader<'_> {
         .await
         .map_err(|lost| ApiError::unavailable(lost.to_string()))??;
         Ok(DocumentsReply {
+            etag: cycle.is_none().then(|| read.view.etag(&root)).transpose()?,
             hierarchy: hierarchy.into(),
             counters,
             contracts: contracts.iter().map(contract_out).collect(),
@@ -306,6 +307,7 @@ impl AccountReader<'_> {
         let rest = &tree.accounts()[tree.accounts().partition_point(|account| account.id.as_str() <= after)..];
         let page = rest.iter().take(rows);
         Ok(ListAccountsReply {
+            etag: request.page_token.is_empty().then(|| read.view.etag(&root)).transpose()?,
             customers: vec![roster::hierarchy(self.0, &read.view, &root, shard)?],
             accounts: page.flat_map(|account| account_out(&tree, account, at)).collect(),
             next_page_token: if rest.len() > rows { rest[rows - 1].id.to_string() } else { String::new() },

@@ -46,7 +46,8 @@ where
         let Some(command) = command else { return Ok((reply, Done::Unchanged)) };
         let (_, outcomes, _) = shard_client::execute_in(context, slot_of(root.as_str()), &[command]).await?;
         match outcomes.into_iter().next() {
-            Some(CommandOutcome::Refused(refusal)) if refusal.reason == Reason::VersionConflict => {}
+            Some(CommandOutcome::Refused(refusal))
+                if matches!(refusal.reason, Reason::VersionConflict | Reason::PreconditionFailed) => {}
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
             Some(CommandOutcome::Done(done)) => return Ok((reply, done)),
             None => return Err(ApiError::unavailable("the shard returned no result")),

@@ -47,7 +47,11 @@ impl CatalogueReader<'_> {
             ApiError::Refused(Refusal::new(Reason::UnknownCatalogue, detail))
         })?;
         let json = blobs::blob(self.0, &hash_in(&row.hash)?).await.map_err(ApiError::unavailable)?;
-        Ok(ShowCatalogueReply { version: Some(self.version_out(row).await?), json })
+        Ok(ShowCatalogueReply {
+            version: Some(self.version_out(row).await?),
+            json,
+            etag: Some(state.catalogue_etag(&row.name)),
+        })
     }
 
     /// Only what is on this node's disk: peers that lack a blob ask each other, and must not go in circles.

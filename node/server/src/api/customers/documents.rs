@@ -4,25 +4,40 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::documents::Documents;
 use reckoner_sdk::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
-    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
-    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
-    PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, Document, DocumentsReply, DocumentsRequest,
+    EffectReply, EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest,
+    ListCataloguesReply, ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest,
+    PutCatalogueRequest, PutCustomerReply, PutDocumentRequest, ShowAccountReply, ShowAccountRequest,
+    ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
 };
 use tonic::{Request, Response, Status};
 
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
+use super::changes;
 use super::import;
 use super::jobs;
 use super::sign_up;
 use super::texts;
 use crate::api::invoicing::overview;
-use crate::gate::caller;
+use crate::base::error::ApiError;
+use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 
 /// The service of documents.
 pub struct DocumentsService(pub Arc<Context>);
+
+impl DocumentsService {
+    async fn run(
+        &self,
+        caller: &Caller,
+        job: String,
+        documents: Vec<Document>,
+        wait_ms: u32,
+    ) -> Result<JobReply, ApiError> {
+        jobs::unless_refused(changes::submit(&self.0, caller, job, documents, wait_ms).await?)
+    }
+}
 
 impl Documents for DocumentsService {
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
@@ -31,10 +46,10 @@ impl Documents for DocumentsService {
     }
 
     async fn apply_text(&self, request: Request<ApplyTextRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, ApplyTextRequest { text, job, wait_ms }) = caller::split(request)?;
+        let (caller, ApplyTextRequest { text, job, wait_ms }) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
         let documents = texts::all(&self.0, text).await?;
-        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
     }
 
     async fn effect(&self, request: Request<EffectRequest>) -> Result<Response<EffectReply>, Status> {
@@ -47,21 +62,21 @@ impl Documents for DocumentsService {
     }
 
     async fn put_catalogue(&self, request: Request<PutCatalogueRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, PutCatalogueRequest { name, text, job, wait_ms }) = caller::split(request)?;
+        let (caller, PutCatalogueRequest { name, text, job, wait_ms }) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
         let documents = texts::one(&self.0, text, "Catalogue", "name", name).await?;
-        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
     }
 
     async fn put_contract(&self, request: Request<PutDocumentRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, PutDocumentRequest { customer, text, job, wait_ms }) = caller::split(request)?;
+        let (caller, PutDocumentRequest { customer, text, job, wait_ms }) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
         let documents = texts::one(&self.0, text, "Contract", "customer", customer).await?;
-        Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
     }
 
     async fn put_customer(&self, request: Request<PutDocumentRequest>) -> Result<Response<PutCustomerReply>, Status> {
-        let (caller, request) = caller::split(request)?;
+        let (caller, request) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &request.text)?;
         Ok(Response::new(sign_up::one(&self.0, &caller, request).await?))
     }
@@ -79,10 +94,14 @@ impl Documents for DocumentsService {
 
     async fn move_account(&self, request: Request<MoveAccountRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, request) = caller::split(request)?;
-        Ok(Response::new(match texts::transfer(&self.0, &caller, &request).await? {
-            Some(document) => jobs::run(&self.0, &caller, request.job, vec![document], request.wait_ms).await?,
-            None => JobReply { state: "done".to_owned(), steps: Vec::new(), job: request.job },
-        }))
+        if let Some(document) = texts::transfer(&self.0, &caller, &request).await? {
+            let result = self.run(&caller, request.job.clone(), vec![document], request.wait_ms).await;
+            // A simultaneous request may have made the same move.
+            if result.is_ok() || !matches!(texts::transfer(&self.0, &caller, &request).await, Ok(None)) {
+                return Ok(Response::new(result?));
+            }
+        }
+        Ok(Response::new(JobReply { state: "done".to_owned(), job: request.job, ..JobReply::default() }))
     }
 
     async fn job(&self, request: Request<JobRequest>) -> Result<Response<JobReply>, Status> {

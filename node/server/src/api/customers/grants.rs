@@ -13,7 +13,6 @@ use reckoner_shard::contract::document_clause::CreditStage;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::contract::grants::AutoTopUpDocument;
 use reckoner_shard::contract::terms::Mechanism;
-use reckoner_shard::machine::amendment::Amendment;
 use reckoner_shard::machine::command::{Command, Done};
 use tonic::{Request, Response, Status};
 
@@ -105,8 +104,9 @@ async fn prepare(
     let hierarchy = view.hierarchy(&root)?;
     let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
     let (current, blobs) = (hierarchy.calendar.cycle_at(caller::now(context)), context.catalogues.clone());
-    let (Amendment { document, replaces, effective, warnings, .. }, clause) =
-        texts::on_worker(context, move || view.grant(&root, &request, current, blobs.as_ref())).await?;
+    let read = view.clone();
+    let (amendment, clause) =
+        texts::on_worker(context, move || read.grant(&root, &request, current, blobs.as_ref())).await?;
 
     let amount = match &clause.mechanism {
         Mechanism::Credit(own) => Some(own.amount),
@@ -120,9 +120,9 @@ async fn prepare(
         effective: clause.effective.to_string(),
         until: clause.until.map(|until| until.to_string()).unwrap_or_default(),
         amount: amount.map(|amount| amount.digits(currency)),
-        warnings: warnings.iter().map(ToString::to_string).collect(),
+        warnings: amendment.warnings.iter().map(ToString::to_string).collect(),
     };
-    Ok((reply, effective.map(|_| Command::AmendContract { document, replaces, event: None })))
+    Ok((reply, amendment.effective.map(|_| view.grant_command(amendment)).transpose()?))
 }
 
 fn id_in(id: String) -> Result<String, ApiError> {

@@ -21,7 +21,8 @@ use reckoner_shard::machine::command::Enrolment;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::shared_terms::contract_at;
 
-use super::{newer_fields, texts};
+use super::texts;
+use crate::apply::newer_fields;
 use crate::apply::{job, recipient};
 use crate::base::error::ApiError;
 use crate::peers::calls;

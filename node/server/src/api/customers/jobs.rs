@@ -1,29 +1,36 @@
 //! Jobs that apply documents, as callers see them: whether the caller may, the start on the meta group's leader, and
 //! how far one is. What a job checks and does is in `apply`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use reckoner_sdk::error::{Error, reason_of};
 use reckoner_sdk::grpc::stub::Stub;
 use reckoner_sdk::proto::rpc::documents;
 use reckoner_sdk::proto::{
     ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
 };
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::machine::etags::ABSENT;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Status};
 
 use crate::apply::job::{self, Content};
+use crate::apply::merge::changes_catalogue;
+use crate::apply::opening::{self, JOB_ID_BYTES_MAX};
+use crate::apply::upgrade::{check_if_match_supported, cluster_supports};
 use crate::base::error::{ApiError, refusal_out};
+use crate::base::internal::rpc::internal;
+use crate::base::internal::{JobDocument, OpenJobRequest};
 use crate::gate::caller::Caller;
 use crate::gate::grant::allows;
-use crate::peers::{blobs, calls};
+use crate::peers::calls;
 use crate::routing::context::Context;
-use crate::store::content::Hash;
-use crate::tables::command::{Command, JobRow, OpenJob, StepState};
+use crate::tables::command::{JobRow, StepState};
 
 /// The longest that a job is waited for in one call.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(50);
@@ -31,37 +38,80 @@ const JOB_WAIT_MAX: Duration = Duration::from_secs(50);
 /// How long a forwarded call may take.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a job waits for slots on their way: as long as they may take.
-const MOVES_PATIENCE: Duration = Duration::from_secs(12);
-
 /// Jobs of a list.
 const JOBS_LISTED: usize = 200;
 
-/// Longest id of a job, in bytes.
-const JOB_ID_BYTES_MAX: usize = 128;
+/// How long a request is merged again while other changes keep coming first.
+const MERGE_PATIENCE: Duration = Duration::from_secs(20);
 
-/// Starts a job, if the caller may apply all its documents.
-pub async fn start(context: &Arc<Context>, caller: &Caller, request: ApplyRequest) -> Result<ApplyReply, ApiError> {
-    request.documents.iter().try_for_each(|document| check_grant(caller, document))?;
-    let (reply, request) =
-        (ApplyReply { job: request.job.clone() }, ApplyRequest { job: own_id(caller, request.job), ..request });
-    match open_at_leader(context, request).await {
-        Err(ApiError::Refused(refusal)) => {
-            Err(Refusal::new(refusal.reason, caller.hide_others(&refusal.detail)).into())
-        }
-        opened => opened.map(|()| reply),
+/// A request that becomes a job.
+#[derive(Clone, Default)]
+pub struct Change {
+    /// The job's id; empty for a random one.
+    pub job: String,
+    /// Identifies the request, whose merged documents can differ when it is repeated.
+    pub request: Bytes,
+    pub wait_ms: u32,
+    /// The caller handles a job that applies only some of its documents.
+    pub may_be_partial: bool,
+}
+
+impl Change {
+    /// `content` is everything that the caller stated.
+    pub fn new<'a>(job: String, wait_ms: u32, content: impl IntoIterator<Item = &'a [u8]>) -> Change {
+        let hashes: Vec<u8> = content.into_iter().flat_map(|part| *blake3::hash(part).as_bytes()).collect();
+        Change { job, request: blake3::hash(&hashes).as_bytes().to_vec().into(), wait_ms, may_be_partial: false }
     }
 }
 
-async fn open_at_leader(context: &Arc<Context>, request: ApplyRequest) -> Result<(), ApiError> {
-    if let Some(leader) = meta_elsewhere(context)? {
-        let mut forwarded = Request::new(request);
-        forwarded.set_timeout(FORWARD_TIMEOUT);
-        return leader.unary(documents::APPLY, forwarded).await.map(drop).map_err(of_leader);
+/// Starts a job of complete documents, if the caller may apply them all.
+pub async fn start(context: &Arc<Context>, caller: &Caller, request: ApplyRequest) -> Result<ApplyReply, ApiError> {
+    let documents = request.documents.into_iter().enumerate().map(|(at, document)| JobDocument::new(at, document));
+    open(context, caller, &Change { job: request.job.clone(), ..Change::default() }, documents.collect()).await?;
+    Ok(ApplyReply { job: request.job })
+}
+
+async fn open(
+    context: &Arc<Context>,
+    caller: &Caller,
+    change: &Change,
+    documents: Vec<JobDocument>,
+) -> Result<(), ApiError> {
+    documents.iter().try_for_each(|document| check_grant(caller, &document.to_public()))?;
+    let Change { job, request, may_be_partial, .. } = change.clone();
+    let request = OpenJobRequest { job: own_id(caller, job), documents, request, may_be_partial };
+    open_at_leader(context, request).await.map_err(|error| hide_others(caller, error))
+}
+
+/// Removes the names of other customers from a rejection.
+pub fn hide_others(caller: &Caller, error: ApiError) -> ApiError {
+    match error {
+        ApiError::Refused(refusal) => Refusal::new(refusal.reason, caller.hide_others(&refusal.detail)).into(),
+        other => other,
     }
-    let voters = || context.meta.group().status().voters.iter().map(|node| node.0).collect();
-    context.disks.admit(voters)?;
-    open_job(context, request).await
+}
+
+async fn open_at_leader(context: &Arc<Context>, mut request: OpenJobRequest) -> Result<(), ApiError> {
+    fn with_timeout<T>(message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.set_timeout(FORWARD_TIMEOUT);
+        request
+    }
+
+    // An older node would drop the hash from its tables, and lacks the internal call.
+    let is_upgraded = cluster_supports(context, THIRD_MACHINE).await;
+    if !is_upgraded {
+        request.request.clear();
+    }
+    let forwarded = match meta_elsewhere(context)? {
+        None => return opening::open(context, request).await,
+        Some(leader) if is_upgraded => leader.unary(internal::OPEN_JOB, with_timeout(request)).await.map(drop),
+        Some(leader) => {
+            let documents = request.documents.iter().map(JobDocument::to_public).collect();
+            leader.unary(documents::APPLY, with_timeout(ApplyRequest { job: request.job, documents })).await.map(drop)
+        }
+    };
+    forwarded.map_err(of_leader)
 }
 
 /// How far a job is, once it has ended or the wait has.
@@ -83,8 +133,11 @@ pub async fn wait(context: &Arc<Context>, caller: &Caller, request: JobRequest) 
 pub async fn list(context: &Arc<Context>) -> Result<ListJobsReply, ApiError> {
     calls::latest_map(context).await?;
     let summary = |row: &Arc<JobRow>| {
-        let JobReply { state, steps, job } = job_out(context, row);
-        let telling = steps.iter().find(|step| step.state != "done").or(steps.last());
+        let JobReply { state, steps, job, .. } = job_out(context, row);
+        let telling = ["refused", "waiting"]
+            .iter()
+            .find_map(|state| steps.iter().find(|step| step.state == *state))
+            .or(steps.last());
         JobSummary {
             job,
             state,
@@ -98,49 +151,104 @@ pub async fn list(context: &Arc<Context>) -> Result<ListJobsReply, ApiError> {
     Ok(ListJobsReply { jobs: context.meta.state().jobs().iter().rev().take(JOBS_LISTED).map(summary).collect() })
 }
 
-/// Starts a job and waits for it. One that is refused is an error, as if it had been refused before it began.
-pub async fn run(
+/// Starts a job with the documents that `prepare` makes from the current ones, and waits for it. They are made again
+/// if another change comes first, unless the caller has named the version to change.
+pub async fn commit<Attempt>(
     context: &Arc<Context>,
     caller: &Caller,
-    job: String,
-    documents: Vec<Document>,
-    wait_ms: u32,
-) -> Result<JobReply, ApiError> {
-    let job = if job.is_empty() { hex(&rand::random::<[u8; 16]>()) } else { job };
-    let job = start(context, caller, ApplyRequest { job, documents }).await?.job;
-    let reply = wait(context, caller, JobRequest { job, wait_ms }).await?;
-    match reply.steps.iter().find_map(|step| step.refusal.clone()) {
-        Some(refusal) => {
-            Err(Refusal::new(reason_of(&refusal.reason).unwrap_or(Reason::InvalidDocument), refusal.detail).into())
-        }
-        None => Ok(reply),
+    mut change: Change,
+    mut prepare: impl FnMut() -> Attempt,
+) -> Result<JobReply, ApiError>
+where
+    Attempt: Future<Output = Result<Vec<JobDocument>, ApiError>>,
+{
+    if change.job.is_empty() {
+        change.job = context.draws.job_id();
     }
+    check_if_match_supported(context, caller.if_match()).await?;
+    let deadline = Instant::now() + MERGE_PATIENCE;
+    while Instant::now() < deadline {
+        let mut documents = prepare().await?;
+        let is_pinned = pin_version(caller, &mut documents)?;
+        let result = match open(context, caller, &change, documents).await {
+            Ok(()) => wait(context, caller, JobRequest { job: change.job.clone(), wait_ms: change.wait_ms }).await,
+            Err(error) => Err(error),
+        };
+        match result.clone().and_then(unless_refused) {
+            Err(ApiError::Refused(refusal)) if refusal.reason == Reason::PreconditionFailed && !is_pinned => (),
+            _ => return result,
+        }
+    }
+    Err(ApiError::unavailable("other requests kept changing the same documents; try again"))
 }
 
-fn check_grant(caller: &Caller, document: &Document) -> Result<(), ApiError> {
+/// Gives the document that is applied first the ETags of the caller's `if-match` header. Returns whether it did.
+pub fn pin_version(caller: &Caller, documents: &mut [JobDocument]) -> Result<bool, ApiError> {
+    let etags = caller.if_match();
+    if etags.is_empty() {
+        return Ok(false);
+    }
+    let subject = |document: &JobDocument| match job::content_of(&document.kind, &document.json).ok()? {
+        Content::Catalogue(catalogue) => Some((Some(catalogue.name), None)),
+        Content::Hierarchy(hierarchy) => Some((None, Some(hierarchy.root))),
+        Content::Contract(contract) => Some((None, Some(contract.root))),
+        Content::Transfer(_) => None,
+    };
+    let subjects: Option<BTreeSet<_>> = documents.iter().map(subject).collect();
+    let first = documents.iter_mut().min_by_key(|document| document.kind != "Hierarchy");
+    let Some(first) = first.filter(|_| subjects.is_some_and(|subjects| subjects.len() == 1)) else {
+        return Err(ApiError::invalid(
+            "with `if-match`, all documents must belong to one catalogue or to one customer; send them separately",
+        ));
+    };
+    // A document that was merged with an existing version already implies `*`.
+    let is_pinned = etags != "*" || ["", ABSENT].contains(&first.etags.as_str());
+    if is_pinned {
+        etags.clone_into(&mut first.etags);
+    }
+    Ok(is_pinned)
+}
+
+/// A job that was refused becomes an error, as if it had been refused before it began.
+pub fn unless_refused(reply: JobReply) -> Result<JobReply, ApiError> {
+    let Some(mut refusal) = reply.steps.iter().find_map(|step| step.refusal.clone()) else { return Ok(reply) };
+    let last_steps: BTreeMap<_, _> = reply.steps.iter().filter_map(|step| Some((step.document?, step))).collect();
+    let applied = last_steps.values().filter(|step| step.state == "done").count();
+    if applied > 0 && last_steps.len() > 1 {
+        refusal.detail += &format!(". Job {} had already applied {applied} of its documents; see its steps", reply.job);
+    }
+    Err(Refusal::new(reason_of(&refusal.reason).unwrap_or(Reason::InvalidDocument), refusal.detail).into())
+}
+
+pub fn check_grant(caller: &Caller, document: &Document) -> Result<(), ApiError> {
     let kinds = &caller.grant().documents;
-    if !allows(kinds, &document.kind) {
+    if !allows(kinds, if changes_catalogue(&document.kind) { "Catalogue" } else { &document.kind }) {
         return Err(ApiError::forbidden(format!(
             "{} may apply only documents of kind {}",
             caller.name(),
             kinds.join(", ")
         )));
     }
+    check_reach(caller, document)
+}
+
+/// Checks that a document concerns only the caller's customers.
+pub fn check_reach(caller: &Caller, document: &Document) -> Result<(), ApiError> {
     if !caller.is_confined() {
         return Ok(());
     }
-    let content =
-        job::content_of(&document.kind, &document.json).map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
+    let content = (!changes_catalogue(&document.kind)).then(|| job::content_of(&document.kind, &document.json));
+    let content = content.transpose().map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
     let customers = match &content {
-        Content::Catalogue(_) => {
+        None | Some(Content::Catalogue(_)) => {
             return Err(ApiError::forbidden(format!(
                 "{} is restricted to specific customers, so it cannot apply a catalogue, which affects all customers",
                 caller.name()
             )));
         }
-        Content::Hierarchy(hierarchy) => vec![&hierarchy.root],
-        Content::Contract(contract) => vec![&contract.root],
-        Content::Transfer(transfer) => vec![&transfer.from, &transfer.to],
+        Some(Content::Hierarchy(hierarchy)) => vec![&hierarchy.root],
+        Some(Content::Contract(contract)) => vec![&contract.root],
+        Some(Content::Transfer(transfer)) => vec![&transfer.from, &transfer.to],
     };
     Ok(customers.into_iter().try_for_each(|customer| caller.check_customer(customer.as_str()))?)
 }
@@ -198,47 +306,6 @@ fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<Stub>, ApiError> {
     calls::channel(context, &address).map(Some)
 }
 
-/// Opens a job here, on the meta group's leader: everything is checked before anything is kept.
-async fn open_job(context: &Arc<Context>, request: ApplyRequest) -> Result<(), ApiError> {
-    let id = request.job;
-    if id.is_empty() || id.len() > JOB_ID_BYTES_MAX {
-        return Err(ApiError::invalid(format!("a job ID is required and must be 1 to {JOB_ID_BYTES_MAX} bytes long")));
-    }
-    let documents = job::parse(request.documents)?;
-    let _turn = context.turns.wait();
-    // A leader of late may not have applied yet what one before it recorded.
-    calls::latest_map(context).await?;
-    no_moves(context).await?;
-    let map =
-        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
-    let state = context.meta.state();
-    if state.job(&id).is_none() {
-        // The document of a price list that the cluster has may have been lost: here it is again.
-        let is_known = |hash: &Hash| state.catalogues().iter().any(|row| row.hash == hash.as_slice());
-        for document in documents.iter().filter(|document| is_known(&document.hash)) {
-            blobs::keep(context, vec![(document.hash, document.bytes.clone())]).await?;
-        }
-        super::newer_fields::check(context, &Vec::from_iter(documents.iter().map(|own| &own.bytes[..]))).await?;
-        job::check(context, &documents).await?;
-    }
-    blobs::keep(context, documents.iter().map(|own| (own.hash, own.bytes.clone())).collect()).await?;
-    let command = Command::OpenJob(OpenJob { job: Some(job::plan(&id, &documents, &map)) });
-    let outcome = context.meta.propose(command).await;
-    let outcome = outcome.map_err(|error| ApiError::of_group(error, 0, map.epoch))?;
-    if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
-        return Err(Refusal::new(reason, outcome.detail).into());
-    }
-    Ok(())
-}
-
-/// Waits until no slot is on its way: the steps of a job go to the shards that have the slots now.
-async fn no_moves(context: &Arc<Context>) -> Result<(), ApiError> {
-    let mut seen = context.meta.watch();
-    let settled = timeout(MOVES_PATIENCE, seen.wait_for(|state| state.moves().is_empty())).await;
-    let late = || ApiError::unavailable("slots are being moved between shards; try again");
-    settled.map_err(|_| late())?.map(|_| ()).map_err(|_| late())
-}
-
 fn job_out(context: &Arc<Context>, job: &JobRow) -> JobReply {
     let next = job.next_step();
     let waits = context.waits.of(&job.id);
@@ -265,7 +332,7 @@ fn job_out(context: &Arc<Context>, job: &JobRow) -> JobReply {
         (None, true) => "refused",
         (None, false) => "done",
     };
-    JobReply { state: state.to_owned(), steps, job: job.id.clone() }
+    JobReply { state: state.to_owned(), steps, job: job.id.clone(), warnings: job.warnings.clone() }
 }
 
 fn state_word(state: StepState) -> &'static str {

@@ -3,6 +3,7 @@
 pub mod accounts;
 mod amendment;
 pub mod catalogue;
+pub(super) mod changes;
 pub mod documents;
 pub(super) mod grants;
 mod import;
@@ -10,7 +11,6 @@ mod import_terms;
 mod jobs;
 pub(super) mod migration;
 mod new_account;
-mod newer_fields;
 pub(super) mod offboarding;
 pub(super) mod profiles;
 mod retained_data;

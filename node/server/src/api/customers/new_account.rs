@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest, Document};
+use parking_lot::Mutex;
+use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest};
 use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 
-use super::{jobs, texts};
+use super::jobs::{self, Change};
+use super::texts;
 use crate::api::wire;
 use crate::base::error::ApiError;
+use crate::base::internal::JobDocument;
 use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 
@@ -26,24 +30,42 @@ pub async fn add(
     let payer = (!request.payer.is_empty()).then(|| wire::account_in(&request.payer)).transpose()?;
     let group = (!request.group.is_empty()).then(|| wire::group_in(&request.group)).transpose()?;
 
-    let _turn = context.customer_locks.lock(&root).await;
-    let hierarchy = wire::read_of(context, &root, None).await?.1.view.hierarchy(&root)?;
-    let payer = payer.unwrap_or_else(|| hierarchy.payer_of(&root, CycleId::LAST).unwrap_or(&root).clone());
-    let verdict = if hierarchy.account(&id).is_some() { "same" } else { "created" };
-    let reply = AddAccountReply { verdict: verdict.to_owned(), id: request.id, payer: payer.to_string() };
-    let from = request.from_ns.map(Timestamp);
-    let joins = from.unwrap_or_else(|| caller::now(context));
-    hierarchy.check_before_end("the new account", hierarchy.calendar.local(joins))?;
-    let row = AccountDocument { id, payer: Some(payer), group, from, until: None, since: None };
-    let json = texts::on_worker(context, move || partial_document(&hierarchy, row)).await?.canonical().into();
+    let row = &AccountDocument { id, payer, group, from: request.from_ns.map(Timestamp), until: None, since: None };
 
     // A repeated request runs the job too, because the first one may not have reached the account directory yet.
-    let document = Document { kind: "Hierarchy".to_owned(), json, source: format!("account {}", reply.id) };
-    if jobs::run(context, caller, String::new(), vec![document], JOB_WAIT_MS).await?.state != "done" {
+    let _turn = context.customer_locks.lock(&root).await;
+    let (root, reply) = (&root, &Mutex::new(AddAccountReply::default()));
+    let attempt = || async move {
+        let (document, outcome) = prepare(context, root, row.clone()).await?;
+        *reply.lock() = outcome;
+        Ok(vec![document])
+    };
+    let change = Change::new(String::new(), JOB_WAIT_MS, [request.id.as_bytes()]);
+    if jobs::unless_refused(jobs::commit(context, caller, change, attempt).await?)?.state != "done" {
         let message = "the account is still being added; send the same request again to get the result".to_owned();
         return Err(ApiError::Unknown { message });
     }
-    Ok(reply)
+    Ok(reply.lock().clone())
+}
+
+async fn prepare(
+    context: &Arc<Context>,
+    root: &AccountId,
+    mut row: AccountDocument,
+) -> Result<(JobDocument, AddAccountReply), ApiError> {
+    let hierarchy = wire::read_of(context, root, None).await?.1.view.hierarchy(root)?;
+    let payer = row.payer.get_or_insert_with(|| hierarchy.payer_of(root, CycleId::LAST).unwrap_or(root).clone());
+    let verdict = if hierarchy.account(&row.id).is_some() { "same" } else { "created" };
+    let reply = AddAccountReply { verdict: verdict.to_owned(), id: row.id.to_string(), payer: payer.to_string() };
+    let joins = row.from.unwrap_or_else(|| caller::now(context));
+    hierarchy.check_before_end("the new account", hierarchy.calendar.local(joins))?;
+    texts::on_worker(context, move || {
+        let document = partial_document(&hierarchy, row)?;
+        let (json, etags) = (document.canonical().into(), hierarchy.excerpt(&document)?.etag());
+        let (kind, source) = ("Hierarchy".to_owned(), format!("account {}", reply.id));
+        Ok((JobDocument { kind, json, source, position: 0, etags }, reply))
+    })
+    .await
 }
 
 fn partial_document(hierarchy: &Hierarchy, row: AccountDocument) -> Result<HierarchyDocument, Refusal> {

@@ -10,7 +10,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Done};
@@ -105,6 +105,9 @@ async fn end(
     execute(context, root, action, deadline).await?;
     let view = view_of(context, root).await?;
     let cycles = view.cycles(root)?;
+    if let OffboardingAction::EndOn(day) = action {
+        check_end_date(&view, root, day)?;
+    }
     let Some((day, last)) = cycles.ends_on.zip(cycles.last()) else {
         return Ok(EndCustomerReply { state: "active".to_owned(), ..EndCustomerReply::default() });
     };
@@ -127,7 +130,16 @@ async fn end(
             bills.push(issued::summary(context, root, &bill).await?);
         }
     }
+    check_end_date(&*view_of(context, root).await?, root, Day::of(day))?;
     Ok(reply("ended", bills))
+}
+
+fn check_end_date(view: &View, root: &AccountId, day: Day) -> Result<(), Refusal> {
+    if view.cycles(root)?.ends_on.map(Day::of) == Some(day) {
+        return Ok(());
+    }
+    let detail = format!("another request changed the end date of customer '{root}' at the same time; check its date");
+    Err(Refusal::new(Reason::VersionConflict, detail))
 }
 
 /// Deletes or erases a customer.

@@ -14,6 +14,7 @@ use reckoner_shard::base::profile::ProfileChange;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::machine::etags;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
@@ -49,11 +50,13 @@ impl Profiles for ProfilesService {
         let ShowProfileRequest { customer, freshness } = request.into_inner();
         let root = wire::account_in(&customer)?;
         let (_, read) = wire::read_of(&self.0, &root, freshness).await?;
-        Ok(Response::new(profile_out(&root, read.view.profile(&root).map_err(ApiError::from)?)))
+        let profile = read.view.profile(&root).map_err(ApiError::from)?;
+        let etag = Some(etags::of_profile(&profile));
+        Ok(Response::new(proto::CustomerProfile { etag, ..profile_out(&root, profile) }))
     }
 
     async fn update(&self, request: Request<UpdateProfileRequest>) -> Result<Response<ProfileReply>, Status> {
-        let (caller, request) = caller::split(request)?;
+        let (caller, request) = caller::split_conditional(request)?;
         Ok(Response::new(self.change(&caller, request).await?))
     }
 
@@ -75,10 +78,18 @@ impl ProfilesService {
         import::check_kind(caller, "Hierarchy")?;
         let (root, change) = (wire::account_in(&request.customer)?, change_in(request)?);
         let (_, read) = wire::read_of(&self.0, &root, None).await?;
+        let before = read.view.profile(&root)?;
+        if !caller.if_match().is_empty() && !etags::matches(caller.if_match(), &etags::of_profile(&before)) {
+            return Err(etags::mismatch(&format!("the profile of customer '{root}'")).into());
+        }
+        if change.email.as_ref().is_some_and(|email| *email != before.email) {
+            caller.check_may_send_links(&self.0, "change a customer's email address")?;
+        }
         self.check_change(&read.view, &root, &change).await?;
         import::check_upgraded(&self.0).await?;
 
-        let command = Command::UpdateProfile { root: root.clone(), change: change.into() };
+        let command =
+            Command::UpdateProfile { root: root.clone(), change: change.into() }.if_match(&root, caller.if_match());
         let (_, mut outcomes, _) = shard_client::execute_in(&self.0, slot_of(root.as_str()), &[command]).await?;
         let mut reply = match outcomes.pop() {
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
@@ -118,6 +129,10 @@ impl ProfilesService {
     async fn reply(&self, root: &AccountId, verdict: &str) -> Result<ProfileReply, ApiError> {
         let request = ShowProfileRequest { customer: root.to_string(), freshness: None };
         let profile = self.0.client.show_profile(request).await.map_err(ApiError::of_client)?;
-        Ok(ProfileReply { verdict: verdict.to_owned(), profile: Some(profile), warnings: Vec::new() })
+        Ok(ProfileReply {
+            verdict: verdict.to_owned(),
+            profile: Some(proto::CustomerProfile { etag: None, ..profile }),
+            warnings: Vec::new(),
+        })
     }
 }

@@ -5,17 +5,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
 use reckoner_files::documents::{Draft, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::{
-    ApplyTextRequest, Document, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpVerdict,
+    ApplyTextRequest, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpVerdict,
 };
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::machine::etags;
 use serde_json::{Value, json};
 
-use super::jobs;
+use super::jobs::{self, Change};
 use super::texts;
 use crate::api::wire;
 use crate::base::error::{ApiError, refusal_out};
+use crate::base::internal::JobDocument;
 use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 
@@ -26,9 +29,11 @@ const LOOKUPS_AT_ONCE: usize = 32;
 const BULK_WAIT_MS: u32 = 45_000;
 
 /// A customer's document, ready for a job.
+#[derive(Clone)]
 struct Candidate {
     customer: String,
-    document: Document,
+    draft: Draft,
+    document: JobDocument,
     /// Its hierarchy before; absent where it is new.
     before: Option<Value>,
 }
@@ -40,21 +45,24 @@ pub async fn one(
     request: PutDocumentRequest,
 ) -> Result<PutCustomerReply, ApiError> {
     let PutDocumentRequest { customer, text, job, wait_ms } = request;
+    let change = Change::new(job, wait_ms, [customer.as_bytes(), &text]);
     let draft = texts::on_worker(context, move || texts::draft(texts::BODY, &text)).await?;
-    let candidate = prepare(context, customer.clone(), draft).await?;
-    let done = jobs::run(context, caller, job, vec![candidate.document.clone()], wait_ms).await?;
+    let _turn = context.customer_locks.lock(&wire::account_in(&customer)?).await;
+    let (done, applied) =
+        apply(context, caller, change, vec![prepare(context, customer.clone(), draft).await?]).await?;
     if done.state != "done" {
         return Ok(PutCustomerReply { verdict: done.state, job: done.job, hierarchy: None });
     }
     let listed =
         context.client.list_accounts(ListAccountsRequest { customer, page_size: 1, ..Default::default() }).await;
     let hierarchy = listed.map_err(ApiError::of_client)?.customers.pop();
-    Ok(PutCustomerReply { verdict: verdict(context, &candidate).await?.to_owned(), job: done.job, hierarchy })
+    Ok(PutCustomerReply { verdict: verdict(context, &applied[0]).await?.to_owned(), job: done.job, hierarchy })
 }
 
 /// Signs up the customer of each line. A line that is refused holds no other up.
 pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextRequest) -> Result<SignUpReply, ApiError> {
     let ApplyTextRequest { text, job, .. } = request;
+    let change = Change { may_be_partial: true, ..Change::new(String::new(), BULK_WAIT_MS, [&text[..]]) };
     let (granted, drafts) = (caller.clone(), texts::on_worker(context, move || drafts_of(&text)).await?);
     let prepared = stream::iter(drafts).map(|(line, customer, draft)| {
         let (context, draft) = (context.clone(), granted.check_customer(&customer).and(draft));
@@ -69,10 +77,10 @@ pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextReq
     // A job is refused as a whole, so it is halved until the lines that are refused stand alone.
     let mut parts: Vec<Vec<usize>> = vec![(0..candidates.len()).filter(|at| candidates[*at].is_ok()).collect()];
     while let Some(mut part) = parts.pop().filter(|part| !part.is_empty()) {
-        let documents = part.iter().flat_map(|at| &candidates[*at]).map(|own| own.document.clone()).collect();
+        let some = part.iter().flat_map(|at| &candidates[*at]).cloned().collect();
         let id = if job.is_empty() { String::new() } else { format!("{job}.{}.{}", part[0], part.len()) };
-        match split_refusal(jobs::run(context, caller, id, documents, BULK_WAIT_MS).await)? {
-            Ok(reply) if reply.state == "done" => (),
+        match split_refusal(apply(context, caller, Change { job: id, ..change.clone() }, some).await)? {
+            Ok((reply, _)) if reply.state == "done" => (),
             Ok(_) => {
                 return Err(ApiError::Unknown {
                     message: "the job that signs up these customers is still running; send the same request again \
@@ -91,6 +99,32 @@ pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextReq
             if let Ok(candidate) = candidate { verdict(context, candidate).await? } else { "refused" }.to_owned();
     }
     Ok(SignUpReply { customers: verdicts, refused: candidates.iter().filter(|own| own.is_err()).count() as u32 })
+}
+
+/// Runs one job. Returns the candidates as they were applied, which differ if another change came first.
+async fn apply(
+    context: &Arc<Context>,
+    caller: &Caller,
+    change: Change,
+    candidates: Vec<Candidate>,
+) -> Result<(JobReply, Vec<Candidate>), ApiError> {
+    let (latest, mut is_first) = (Mutex::new(candidates), true);
+    let attempt = || {
+        let (latest, is_fresh) = (&latest, std::mem::take(&mut is_first));
+        async move {
+            if !is_fresh {
+                let outdated = std::mem::take(&mut *latest.lock());
+                let again = Vec::from_iter(outdated.into_iter().map(|old| prepare(context, old.customer, old.draft)));
+                let again = stream::iter(again).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+                *latest.lock() = again;
+            }
+            let numbered =
+                |(candidate, position): (&Candidate, u32)| JobDocument { position, ..candidate.document.clone() };
+            Ok(latest.lock().iter().zip(0..).map(numbered).collect())
+        }
+    };
+    let reply = jobs::unless_refused(jobs::commit(context, caller, change, attempt).await?)?;
+    Ok((reply, latest.into_inner()))
 }
 
 /// Number, customer and document of a line.
@@ -132,11 +166,11 @@ fn split_refusal<T>(result: Result<T, ApiError>) -> Result<Result<T, Refusal>, A
 }
 
 async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Result<Candidate, ApiError> {
-    let before = hierarchy_of(context, &customer).await?;
+    let (before, etags) = hierarchy_of(context, &customer).await?;
     let defaults = before.clone().unwrap_or_else(|| json!({ "cycles": { "first": caller::now(context).cycle() } }));
     texts::on_worker(context, move || {
-        let document = texts::complete(draft, "Hierarchy", ("customer", &customer), defaults)?;
-        Ok(Candidate { customer, document, before })
+        let document = texts::complete(draft.clone(), "Hierarchy", ("customer", &customer), defaults)?;
+        Ok(Candidate { customer, draft, document: JobDocument { etags, ..JobDocument::new(0, document) }, before })
     })
     .await
 }
@@ -144,16 +178,18 @@ async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Resu
 async fn verdict(context: &Context, candidate: &Candidate) -> Result<&'static str, ApiError> {
     Ok(match &candidate.before {
         None => "created",
-        before if *before == hierarchy_of(context, &candidate.customer).await? => "same",
+        before if *before == hierarchy_of(context, &candidate.customer).await?.0 => "same",
         Some(_) => "changed",
     })
 }
 
-/// A customer's hierarchy as it stands, wherever its shard is.
-async fn hierarchy_of(context: &Context, customer: &str) -> Result<Option<Value>, ApiError> {
+/// A customer's hierarchy as it stands, wherever its shard is, and its ETag.
+async fn hierarchy_of(context: &Context, customer: &str) -> Result<(Option<Value>, String), ApiError> {
     match context.client.documents(&wire::account_in(customer)?, None).await {
-        Ok(documents) => Ok(serde_json::from_slice(&documents.hierarchy).ok()),
-        Err(error) if error.reason() == Some(Reason::UnknownCustomer) => Ok(None),
+        Ok(documents) => {
+            Ok((serde_json::from_slice(&documents.hierarchy).ok(), etags::hierarchy_part(documents.etag()).to_owned()))
+        }
+        Err(error) if error.reason() == Some(Reason::UnknownCustomer) => Ok((None, etags::ABSENT.to_owned())),
         Err(error) => Err(ApiError::of_client(error)),
     }
 }

@@ -33,6 +33,7 @@ use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::{self, Caller};
+use crate::peers::blobs::catalogues_of;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::books;
 use crate::routing::context::Context;
@@ -158,9 +159,16 @@ async fn prepare(
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
     let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?;
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
+    let is_dry_run = wanted.dry_run;
+    catalogues_of(context, &view).await;
     let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
     let priced = workers::run(context.workers.as_ref(), move || {
         let amendment = view.amend(&root, &request, blobs.as_ref())?;
+        if is_dry_run && amendment.effective.is_some() {
+            let (document, replaces) = (amendment.document.clone(), amendment.replaces);
+            let command = Command::AmendContract { document, replaces, event: None };
+            view.rehearse(&[command], view.stamp, blobs.as_ref()).map_or(Ok(()), |(_, refusal)| Err(refusal))?;
+        }
         let row = view.root(&root)?.row();
         let before = row.terms_with(row.contracts.last().map(|own| &*own.document), cycle, &catalogue)?;
         let after = row.terms_with(Some(&amendment.document), cycle, &catalogue)?;

@@ -39,8 +39,16 @@ pub fn room<'c>(context: &'c Context, text: &[u8]) -> Result<SemaphorePermit<'c>
     context.text_room.try_acquire_many(text.len().min(TEXT_ROOM_BYTES * 2 / 3) as u32).map_err(busy)
 }
 
+/// The documents of a text.
+pub struct TextDocuments {
+    /// As the caller wrote them.
+    pub stated: Vec<Document>,
+    /// With plans and shared terms in the newest version of their catalogue, for pricing a proposal.
+    pub completed: Vec<Document>,
+}
+
 /// All documents of a text.
-pub async fn all(context: &Context, text: Bytes) -> Result<Vec<Document>, ApiError> {
+pub async fn all(context: &Context, text: Bytes) -> Result<TextDocuments, ApiError> {
     let (read, findings) = on_worker(context, move || Ok(documents::read_source(&source(BODY, &text)?))).await?;
     with_plans(context, read, findings).await
 }
@@ -50,12 +58,13 @@ async fn with_plans(
     context: &Context,
     mut read: Vec<SourceDocument>,
     findings: Vec<Finding>,
-) -> Result<Vec<Document>, ApiError> {
+) -> Result<TextDocuments, ApiError> {
     documents::join_plans(&mut read);
+    let stated = read.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
     if findings.is_empty() {
         context.client.complete_plans(&mut read, caller::now(context).cycle()).await.map_err(ApiError::of_client)?;
     }
-    on_worker(context, move || checked(&read, findings)).await
+    Ok(TextDocuments { stated, completed: on_worker(context, move || checked(&read, findings)).await? })
 }
 
 /// The one document of a text, which is of this kind and has this name in its field `key`, or leaves them out.
@@ -65,7 +74,7 @@ pub async fn one(
     kind: &'static str,
     key: &'static str,
     name: String,
-) -> Result<Vec<Document>, ApiError> {
+) -> Result<TextDocuments, ApiError> {
     let read = on_worker(context, move || read_draft(draft(BODY, &text)?, kind, (key, &name), json!({}))).await?;
     with_plans(context, vec![read], Vec::new()).await
 }

@@ -229,7 +229,7 @@ pub async fn proposal_in(context: &Context, text: Bytes) -> Result<Proposal, Api
 }
 
 async fn read_proposal(context: &Context, text: Bytes) -> Result<Proposal, ApiError> {
-    let documents = texts::all(context, text).await?;
+    let documents = texts::all(context, text).await?.completed;
     texts::on_worker(context, move || proposal_of(&documents)).await
 }
 

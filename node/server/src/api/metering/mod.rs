@@ -1,6 +1,7 @@
 //! Calls that record and query usage.
 
 pub(super) mod counters;
+pub(super) mod dry_run;
 mod refusals;
 pub mod usage;
 pub(super) mod usage_query;

@@ -57,7 +57,9 @@ impl Collection for CollectionService {
     }
 
     async fn retry_mail(&self, request: Request<MailRequest>) -> Reply<MailReply> {
-        Ok(Response::new(failed_mail::retry(&self.0, &request.into_inner().event).await?))
+        let (caller, request) = caller::split(request)?;
+        caller.check_may_send_links(&self.0, "resend an email")?;
+        Ok(Response::new(failed_mail::retry(&self.0, &request.event).await?))
     }
 
     async fn dismiss_mail(&self, request: Request<MailRequest>) -> Reply<MailReply> {

@@ -98,7 +98,7 @@ async fn lost(context: &Arc<Context>) -> Vec<String> {
 /// long as it is kept; hierarchies and contracts are in their shard's state once their job has ended.
 pub async fn sweep(context: &Context) -> Result<usize, String> {
     let state = context.meta.state();
-    let catalogues = state.catalogues().iter().map(|row| &row.hash);
+    let catalogues = state.catalogues().iter().chain(state.withdrawn_catalogues()).map(|row| &row.hash);
     let open = state.jobs().iter().filter(|job| !job.ended()).flat_map(|job| &job.documents).map(|row| &row.hash);
     let needed: BTreeSet<Hash> = catalogues.chain(open).filter_map(|hash| hash.as_ref().try_into().ok()).collect();
     let blobs = context.blobs.clone();

@@ -1,4 +1,4 @@
-//! Raises a shard's machine version once every node of the cluster supports it.
+//! Starts a shard at the cluster's machine version, and raises the version once every node of the cluster supports it.
 //!
 //! The replicas of the shard are not enough: slots and replicas move between nodes, and an operator may roll a node
 //! back until the last one has been upgraded.
@@ -6,15 +6,20 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::command::Command;
 use tokio::time::Instant;
 
-use crate::apply::upgrade::cluster_supports;
+use crate::apply::upgrade::{cluster_version, survey};
+use crate::base::injected_bug::InjectedBug;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
 /// Between two times that the other nodes are asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a new cluster waits for a founding node that does not answer.
+const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Raises of one shard.
 #[derive(Default)]
@@ -23,6 +28,17 @@ pub struct Versions {
 }
 
 impl Versions {
+    /// The version that a new shard starts at, or `None` if it must ask again.
+    ///
+    /// A new cluster has no data that an older release must read, so it does not depend on a missing node.
+    pub async fn first(&self, context: &Context, is_founding: bool) -> Option<u32> {
+        if context.injected_bug == Some(InjectedBug::ShardStartsOld) {
+            return Some(FIRST_MACHINE);
+        }
+        let (survey, first_asked) = (survey(context).await, *self.asked.lock().get_or_insert_with(Instant::now));
+        survey.certain.or((is_founding && first_asked.elapsed() >= FOUNDING_PATIENCE).then_some(survey.of_answering))
+    }
+
     /// The entry that raises the machine from version `now`, if every node supports a newer one.
     pub async fn raise(&self, context: &Context, shard: &Shard, now: u32) -> Option<Command> {
         if now >= context.machine {
@@ -36,11 +52,8 @@ impl Versions {
             }
             is_time
         };
-        let mut version = now;
-        while is_time && cluster_supports(context, version + 1).await {
-            version += 1;
-        }
-        if version == now {
+        let version = if is_time { cluster_version(context).await } else { now };
+        if version <= now {
             return None;
         }
         tracing::info!(

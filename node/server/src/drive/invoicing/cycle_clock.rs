@@ -247,13 +247,17 @@ impl CycleClock {
     async fn genesis(&self) -> Result<LookResult, Error> {
         let Some(map) = self.context.meta.map() else { return Ok(LookResult::Waiting) };
         let shards = map.shards().len().max(1) as u64;
+        let slots = map.slots_of(self.shard.id());
+        let Some(version) = self.versions.first(&self.context, !slots.is_empty()).await else {
+            return Ok(LookResult::Waiting);
+        };
         let genesis = Command::Genesis {
             shard: self.shard.id(),
-            slots: map.slots_of(self.shard.id()),
+            slots,
             epoch: map.epoch,
             ids_bytes_max: self.context.config.ids_bytes_max / shards,
         };
-        self.shard.command(&[genesis]).await?;
+        self.shard.command(&[genesis, Command::UpgradeStateMachine { version }]).await?;
         Ok(LookResult::Done)
     }
 

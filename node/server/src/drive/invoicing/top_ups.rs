@@ -7,8 +7,7 @@ use std::sync::Arc;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::amendment::Amendment;
-use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::machine::command::CommandOutcome;
 use reckoner_shard::placement::slot_of;
 
 use crate::base::workers;
@@ -38,12 +37,12 @@ async fn buy(
     for _ in 0..ATTEMPTS_MAX {
         let view = shard.view(Some(slot_of(root.as_str()))).await?.view;
         let source = billing::source(context, &view, root, cycle, FoldScope::Now).await?.fold;
-        let blobs = context.catalogues.clone();
-        let due = workers::run(context.workers.as_ref(), move || view.due_top_up(&source, blobs.as_ref())).await??;
-        let Some(Amendment { document, replaces, .. }) = due else { break };
-        let (mut outcomes, _) = shard.command(&[Command::AmendContract { document, replaces, event: None }]).await?;
+        let (read, blobs) = (view.clone(), context.catalogues.clone());
+        let due = workers::run(context.workers.as_ref(), move || read.due_top_up(&source, blobs.as_ref())).await??;
+        let Some(amendment) = due else { break };
+        let (mut outcomes, _) = shard.command(&[view.grant_command(amendment)?]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
-            && refusal.reason != Reason::VersionConflict
+            && !matches!(refusal.reason, Reason::VersionConflict | Reason::PreconditionFailed)
         {
             return Err(refusal.into());
         }

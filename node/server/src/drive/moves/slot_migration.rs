@@ -13,7 +13,6 @@ use reckoner_sdk::task;
 use reckoner_shard::base::id::{CatalogueName, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::{CatalogueVersion, Command, CommandOutcome};
-use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::SlotRange;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -26,6 +25,7 @@ use crate::peers::clock_sync;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
+use crate::routing::shard_facts;
 use crate::tables::command::{self as meta, Decide, MoveFinished, MoveRow, MoveState, Retire};
 use crate::tables::layout;
 use crate::tables::state::MetaState;
@@ -169,6 +169,11 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     let (from, to, slots, id) = (shard.id(), ShardId(row.to), slots_of(row), row.id);
     room_at(context, to).await?;
     let read = shard_client::read(context, from, None, Freshness::Linearizable).await?;
+    // Customers must not return to older billing rules.
+    let machine = read.view.machine;
+    if shard_facts::of(context, to, "").await?.machine < machine {
+        return Err(ApiError::unavailable(format!("shard {to} has not switched to machine version {machine} yet")));
+    }
     // Before the freeze, for a catalogue may take seconds to be fetched and compiled.
     // Those that no customer of these slots has go too: the next one that is imported there may.
     let catalogues: Vec<_> = read.view.catalogues.iter().map(|(name, own)| (name.clone(), own.clone())).collect();
@@ -216,19 +221,7 @@ async fn activate(
             hash: known.hash,
             effective: known.effective,
         });
-        let commands: Vec<Command> = activate.collect();
-
-        // A new shard rejects a backdated version or a meter change until it has switched to machine version 2. Later
-        // versions must wait.
-        let [first, last] = [versions.first(), versions.last()].map(|own| context.catalogues.catalogue(&own?.hash));
-        let changes_meters = first.zip(last).is_none_or(|(first, last)| !first.changed_meters(&last).is_empty());
-        let needs_upgrade = changes_meters || !versions.is_sorted_by_key(|known| known.effective);
-        for part in commands.chunks(if needs_upgrade { 1 } else { usize::MAX }) {
-            refused(shard_client::execute(context, shard, part).await?.0).map_err(|refusal| match refusal.reason {
-                Reason::EffectiveTooEarly if needs_upgrade => ApiError::unavailable(refusal.detail),
-                _ => ApiError::Refused(refusal),
-            })?;
-        }
+        refused(shard_client::execute(context, shard, &Vec::from_iter(activate)).await?.0)?;
     }
     Ok(())
 }

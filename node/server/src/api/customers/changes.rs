@@ -1,0 +1,132 @@
+//! The changes service: documents and prices that are merged into the current versions, and previews of them.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use reckoner_sdk::proto::rpc::changes::Changes;
+use reckoner_sdk::proto::{
+    CheckReply, CheckRequest, CheckTextRequest, CheckUsageReply, CheckUsageRequest, Document, JobReply, PriceTier,
+    SetPriceRequest, SubmitRequest,
+};
+use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::pricing::document_price::{ChangeDocument, TierDocument};
+use tonic::{Request, Response, Status};
+
+use super::jobs::{self, Change};
+use super::{import, texts};
+use crate::api::metering::dry_run;
+use crate::apply::price_change::PriceChange;
+use crate::apply::{merge, opening};
+use crate::base::error::ApiError;
+use crate::base::internal::JobDocument;
+use crate::gate::caller::{self, Caller};
+use crate::routing::context::Context;
+
+pub struct ChangesService(pub Arc<Context>);
+
+impl Changes for ChangesService {
+    async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, SubmitRequest { job, documents, wait_ms }) = caller::split_conditional(request)?;
+        Ok(Response::new(submit(&self.0, &caller, job, documents, wait_ms).await?))
+    }
+
+    async fn check(&self, request: Request<CheckRequest>) -> Result<Response<CheckReply>, Status> {
+        let (caller, CheckRequest { documents }) = caller::split(request)?;
+        Ok(Response::new(check(&self.0, &caller, &documents).await?))
+    }
+
+    async fn check_text(&self, request: Request<CheckTextRequest>) -> Result<Response<CheckReply>, Status> {
+        let (caller, CheckTextRequest { text }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
+        let documents = texts::all(&self.0, text).await?.stated;
+        documents.iter().try_for_each(|document| jobs::check_grant(&caller, document))?;
+        Ok(Response::new(check(&self.0, &caller, &documents).await?))
+    }
+
+    async fn check_usage(&self, request: Request<CheckUsageRequest>) -> Result<Response<CheckUsageReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(dry_run::check(&self.0, &caller, request).await?))
+    }
+
+    async fn set_price(&self, request: Request<SetPriceRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, request) = caller::split_conditional(request)?;
+        Ok(Response::new(set_price(&self.0, &caller, request).await?))
+    }
+}
+
+/// Applies documents of any kind, and waits for their job.
+pub(super) async fn submit(
+    context: &Arc<Context>,
+    caller: &Caller,
+    job: String,
+    documents: Vec<Document>,
+    wait_ms: u32,
+) -> Result<JobReply, ApiError> {
+    documents.iter().try_for_each(|document| jobs::check_grant(caller, document))?;
+    let change = Change::new(job, wait_ms, documents.iter().map(|document| &document.json[..]));
+    let changes_catalogue = documents.iter().any(|document| merge::changes_catalogue(&document.kind));
+    let _turn = if changes_catalogue { Some(context.job_queue.catalogue_merges.lock().await) } else { None };
+    jobs::commit(context, caller, change, || merge::documents(context, &documents, caller::now(context).cycle())).await
+}
+
+/// A token that may only read can run this, because `diff` does.
+async fn check(context: &Arc<Context>, caller: &Caller, documents: &[Document]) -> Result<CheckReply, ApiError> {
+    documents.iter().try_for_each(|document| jobs::check_reach(caller, document))?;
+    let merged = merge::documents(context, documents, caller::now(context).cycle()).await?;
+    let catalogues =
+        merged.iter().filter(|document| document.kind == "Catalogue").map(|document| document.json.clone());
+    Ok(CheckReply { catalogues: catalogues.collect(), warnings: preview(context, caller, merged).await? })
+}
+
+async fn preview(
+    context: &Arc<Context>,
+    caller: &Caller,
+    mut documents: Vec<JobDocument>,
+) -> Result<Vec<String>, ApiError> {
+    // A real job would be merged again, so only the caller's own condition counts.
+    documents.iter_mut().for_each(|document| document.etags.clear());
+    jobs::pin_version(caller, &mut documents)?;
+    opening::preview(context, &documents).await.map_err(|error| jobs::hide_others(caller, error))
+}
+
+async fn set_price(context: &Arc<Context>, caller: &Caller, request: SetPriceRequest) -> Result<JobReply, ApiError> {
+    import::check_kind(caller, "Catalogue")?;
+    let name = &CatalogueName::new(&request.name).map_err(|error| ApiError::invalid(error.to_string()))?;
+    let price = &price_change_in(&request)?;
+    let prepare = || async move {
+        let (cycles, price) = ((price.change.from.cycle(), caller::now(context).cycle()), price.clone());
+        Ok(Vec::from_iter(merge::edit(context, name, cycles, move |history| price.apply(history)).await?.into_values()))
+    };
+    if request.dry_run {
+        let warnings = preview(context, caller, prepare().await?).await?;
+        return Ok(JobReply { state: "planned".to_owned(), warnings, ..JobReply::default() });
+    }
+    let content = SetPriceRequest { wait_ms: 0, ..request.clone() }.encode_to_vec();
+    let change = Change::new(request.job, request.wait_ms, [&content[..]]);
+    let _turn = context.job_queue.catalogue_merges.lock().await;
+    jobs::unless_refused(jobs::commit(context, caller, change, prepare).await?)
+}
+
+fn price_change_in(SetPriceRequest { sku, from, rate, tiers, .. }: &SetPriceRequest) -> Result<PriceChange, ApiError> {
+    if rate.is_empty() == tiers.is_empty() {
+        return Err(ApiError::invalid("set exactly one of `rate` and `tiers`"));
+    }
+    let cycle = from.parse::<CycleId>().ok();
+    let Some(from) = cycle.map(CycleId::start).or_else(|| from.parse::<Timestamp>().ok()).filter(|at| at.0 % DAY == 0)
+    else {
+        let forms = "a day such as 2026-09-16, or a billing cycle such as 2026-10";
+        return Err(ApiError::invalid(format!("`from` is '{from:.64}', but it must be {forms}")));
+    };
+    let given = |text: &String| (!text.is_empty()).then(|| text.clone());
+    let tier = |PriceTier { up_to, rate, flat }: &PriceTier| TierDocument {
+        up_to: given(up_to),
+        rate: given(rate),
+        flat: given(flat),
+        percent: None,
+        block: None,
+        cap: None,
+    };
+    let change = ChangeDocument { from, rate: given(rate), tiers: tiers.iter().map(tier).collect() };
+    Ok(PriceChange { id: sku.clone(), change, is_by_cycle: cycle.is_some() })
+}

@@ -1,0 +1,110 @@
+//! Checks a catalogue version against the versions before and after it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::problem::{PathPart, Problem};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::contract::shared;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::CatalogueDocument;
+
+use super::catalogue_versions::{CatalogueVersions, NewVersion};
+use super::checking::{PROBLEMS_MAX, on_worker, unknown};
+use crate::base::error::ApiError;
+use crate::routing::context::Context;
+use crate::routing::roster::{self, RosterQuery};
+use crate::routing::shard_client::Freshness;
+
+/// Checks a version against the one that it replaces. If it compiles, it is added to `versions`.
+pub(super) async fn check(
+    context: &Arc<Context>,
+    document: &CatalogueDocument,
+    versions: &mut CatalogueVersions<'_>,
+    machine: u32,
+) -> Result<(Option<NewVersion>, Vec<Problem>), ApiError> {
+    let (name, effective, now) = (document.name.as_str(), document.effective, context.clock.now());
+    let base = versions.at(name, effective).await?;
+    let previous = versions.at(name, effective.previous()).await?.filter(|_| machine >= THIRD_MACHINE);
+    let (copy, replaced) = (document.clone(), base.clone());
+    let compile = move || {
+        let catalogue = Catalogue::compile(&copy)?;
+        let problems = shared::check::check_catalogue(&catalogue);
+        if problems.iter().any(Problem::is_error) {
+            return Err(problems);
+        }
+        let Some(base) = replaced else { return Ok((catalogue, Vec::new())) };
+        let mut problems = base.check_begun_plans(&catalogue, now);
+        if problems.is_empty() {
+            let keeps_history = base.history_conflict(&catalogue, previous.as_deref()).is_none();
+            problems = base.check_successor(&copy);
+            problems.retain(|problem| !(keeps_history && is_about_history(problem)));
+        }
+        Ok((catalogue, problems))
+    };
+    let (catalogue, mut problems) = match on_worker(context, compile).await? {
+        Ok(checked) => checked,
+        Err(problems) => return Ok((None, problems)),
+    };
+
+    if machine < SECOND_MACHINE && base.as_ref().is_some_and(|base| !base.changed_meters(&catalogue).is_empty()) {
+        return Err(ApiError::unavailable(
+            "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
+             upgrade and try again",
+        ));
+    }
+    if base.is_none_or(|base| base.not_for != catalogue.not_for) {
+        problems.extend(check_left_behind(context, document).await?);
+    }
+    Ok((Some(versions.add(Arc::new(catalogue), machine).await?), problems))
+}
+
+fn is_about_history(problem: &Problem) -> bool {
+    matches!(problem.path.first(), Some(PathPart::Key(key)) if ["plans", "shared"].contains(&&**key))
+}
+
+/// Rejects a version that adds something which the `next` version would silently take away. It replaces `base`.
+pub(super) fn check_next(base: &Catalogue, version: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
+    let is_lost = |sku: &&str| base.sku_by_id(sku).is_none() && next.sku_by_id(sku).is_none();
+    let conflict = if let Some(sku) = version.skus().iter().map(|sku| sku.id.as_str()).find(is_lost) {
+        format!("lacks the new SKU {sku}")
+    } else if let Some(fee) = version.fee_ids().find(|fee| !version.is_same_fee(next, fee)) {
+        format!("lacks the new fee {fee}")
+    } else if version.waves != base.waves && version.waves != next.waves {
+        "has other `waves`".to_owned()
+    } else if version.history_conflict(next, None).is_some() {
+        "has other plans, shared contracts or tax rates".to_owned()
+    } else {
+        return Ok(());
+    };
+    let detail = format!(
+        "catalogue '{}' already has a version effective from {}, which {conflict}; make the change in that version \
+         first, or apply both versions together",
+        version.name, next.effective
+    );
+    Err(Refusal::new(Reason::EffectiveTooEarly, detail))
+}
+
+/// Customers that stay on the version before must be there: a misspelt one would get the new prices.
+async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument) -> Result<Vec<Problem>, ApiError> {
+    if document.not_for.is_empty() {
+        return Ok(Vec::new());
+    }
+    let asked = RosterQuery { roots: document.not_for.clone(), details: true, ..RosterQuery::default() };
+    let parts = roster::all(context, &asked, |_| Freshness::Linearizable).await?;
+    let rows = parts.into_iter().flat_map(|part| part.rows);
+    let of_list = rows.filter(|row| row.catalogue.as_ref().is_some_and(|own| own.name == document.name.as_str()));
+    let customers: BTreeSet<AccountId> = of_list.map(|row| row.root).collect();
+    let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
+    let problem = |root: &AccountId| {
+        let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
+        unknown(
+            "not_for",
+            message,
+            "in `not_for`, list only customers that use this catalogue, as shown by 'accounts list'",
+        )
+    };
+    Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
+}

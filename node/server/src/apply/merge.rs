@@ -1,0 +1,141 @@
+//! Turns changes of a catalogue into complete versions, which name the ETag that they were merged with.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckoner_files::documents::JOB_DOCUMENTS_MAX;
+use reckoner_sdk::proto::Document;
+use reckoner_sdk::source::catalogue_history::{CatalogueHistory, Parts};
+use reckoner_shard::base::formats::THIRD_MACHINE;
+use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document_plan::PlanDocument;
+use reckoner_shard::pricing::shared_terms::SharedTerms;
+
+use super::catalogue_versions::hash_of;
+use super::checking::on_worker;
+use super::job::{self, Content};
+use super::opening::restore_lost;
+use super::upgrade::cluster_supports;
+use crate::base::error::ApiError;
+use crate::base::internal::JobDocument;
+use crate::peers::{blobs, calls};
+use crate::routing::context::Context;
+use crate::routing::shard_facts;
+
+/// The documents of a request that belong to one catalogue.
+#[derive(Default)]
+struct CatalogueChange {
+    versions: Vec<CatalogueDocument>,
+    parts: Parts,
+    /// The position in the request of each document, with its first cycle.
+    positions: Vec<(usize, CycleId)>,
+}
+
+/// Whether documents of a kind are stored in a catalogue.
+pub(crate) fn changes_catalogue(kind: &str) -> bool {
+    ["Catalogue", "Plan", "SharedContract", "TaxRates"].contains(&kind)
+}
+
+/// The complete documents for a request. `month` is the cycle that runs now.
+pub(crate) async fn documents(
+    context: &Arc<Context>,
+    sent: &[Document],
+    month: CycleId,
+) -> Result<Vec<JobDocument>, ApiError> {
+    let (mut merged, mut changes) = (Vec::new(), BTreeMap::<CatalogueName, CatalogueChange>::new());
+    for (position, document) in sent.iter().enumerate() {
+        // A job with too many documents is rejected when it is parsed.
+        if !changes_catalogue(&document.kind) || sent.len() > JOB_DOCUMENTS_MAX {
+            merged.push(JobDocument::new(position, document.clone()));
+            continue;
+        }
+        let invalid = |error| Refusal::new(Reason::InvalidDocument, format!("{}: {error}", document.source));
+        if document.kind == "Catalogue" {
+            let mut parsed = job::parse(vec![document.clone()])?;
+            restore_lost(context, &parsed).await?;
+            let Content::Catalogue(version) = parsed.remove(0).content else { unreachable!("its kind says so") };
+            let change = changes.entry(version.name.clone()).or_default();
+            change.positions.push((position, version.effective));
+            change.versions.push(version);
+        } else if document.kind == "Plan" {
+            let plan: PlanDocument = serde_json::from_slice(&document.json).map_err(invalid)?;
+            let change = changes.entry(plan.catalogue.clone()).or_default();
+            change.positions.push((position, plan.effective.cycle()));
+            change.parts.plans.push(plan);
+        } else {
+            let terms: SharedTerms = serde_json::from_slice(&document.json).map_err(invalid)?;
+            let change = changes.entry(terms.catalogue.clone()).or_default();
+            change.positions.push((position, terms.effective));
+            change.parts.shared.push(terms);
+        }
+    }
+
+    for (name, CatalogueChange { mut versions, parts, positions }) in changes {
+        versions.sort_by_key(|version| version.effective);
+        let from = versions.first().map_or(month, |version| version.effective);
+        let merge = move |history: &mut CatalogueHistory| {
+            versions.into_iter().for_each(|version| history.put_version(version));
+            history.put_parts(parts);
+            Ok(())
+        };
+        for (effective, version) in edit(context, &name, (from, month), merge).await? {
+            let (position, _) = *positions.iter().rfind(|(_, cycle)| *cycle == effective).unwrap_or(&positions[0]);
+            merged.push(JobDocument { position: position as u32, source: sent[position].source.clone(), ..version });
+        }
+    }
+    Ok(merged)
+}
+
+/// Edits a catalogue's versions from the cycle before `from`, and returns those that changed, by first cycle. If none
+/// did, it returns the newest, so that the job reports it as unchanged.
+pub(crate) async fn edit(
+    context: &Arc<Context>,
+    name: &CatalogueName,
+    (from, month): (CycleId, CycleId),
+    change: impl FnOnce(&mut CatalogueHistory) -> Result<(), Refusal> + Send + 'static,
+) -> Result<BTreeMap<CycleId, JobDocument>, ApiError> {
+    calls::latest_map(context).await?;
+    let state = context.meta.state();
+    let (etags, source) = (state.catalogue_etag(name.as_str()), format!("catalogue {name}"));
+    let rows = state.catalogues().iter().filter(|row| row.name == name.as_str());
+    let rows = BTreeMap::from_iter(rows.map(|row| (row.effective, row)));
+    let usage = match !rows.is_empty() && cluster_supports(context, THIRD_MACHINE).await {
+        true => Some(shard_facts::catalogue_use(context, name).await?),
+        false => None,
+    };
+
+    let from = usage.map_or(from, |usage| from.min(usage.closed_until.cycle())).previous().ordinal();
+    let mut stored = Vec::new();
+    for (_, row) in rows.range(rows.range(..=from).next_back().map_or(0, |(first, _)| *first)..) {
+        let unreadable = |why| ApiError::unavailable(format!("{source}: {why}"));
+        stored.push(blobs::blob(context, &hash_of(row)?).await.map_err(unreadable)?);
+    }
+    let name = name.clone();
+    on_worker(context, move || {
+        let read =
+            stored.iter().map(|json| CatalogueDocument::from_json(json).map(|version| (version.effective, version)));
+        let before: BTreeMap<_, _> =
+            read.collect::<Result<_, _>>().map_err(|error| ApiError::unavailable(format!("{source}: {error}")))?;
+        let mut history = CatalogueHistory { versions: before.clone(), month, usage };
+        change(&mut history)?;
+        let newest = history.at(CycleId::LAST).ok_or_else(|| unknown_catalogue(&name))?;
+        let mut changed =
+            Vec::from_iter(history.versions.values().filter(|new| before.get(&new.effective) != Some(new)));
+        if changed.is_empty() {
+            changed.push(newest);
+        }
+        let document = |version: &CatalogueDocument| {
+            let (kind, json) = ("Catalogue".to_owned(), version.canonical().into());
+            (version.effective, JobDocument { kind, json, source: source.clone(), position: 0, etags: etags.clone() })
+        };
+        Ok(changed.into_iter().map(document).collect())
+    })
+    .await?
+}
+
+fn unknown_catalogue(name: &CatalogueName) -> Refusal {
+    Refusal::new(Reason::UnknownCatalogue, format!("there is no catalogue '{name}'; apply the catalogue first"))
+}

@@ -1,0 +1,12 @@
+//! Safeguards that the simulation switches off, to show that it notices their absence. No setting reaches them.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum InjectedBug {
+    /// A job ignores the versions that its documents were made from.
+    VersionsIgnored,
+    /// A job is not rehearsed, and keeps its holds if it is rejected.
+    HoldsKept,
+    /// A new shard starts at machine version 1.
+    ShardStartsOld,
+}

@@ -1,0 +1,125 @@
+//! ETags name the version of a customer's documents or profile that a change was made from.
+//!
+//! A customer's ETag has the form `HIERARCHY-CONTRACT`. A change of the hierarchy may name the first part alone, so
+//! that a simultaneous grant does not conflict with it. A partial hierarchy may instead name the ETag of an
+//! excerpt with only its own accounts.
+
+use prost::Message as _;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::amendment::{Amendment, NO_CONTRACT};
+use super::hierarchies::is_done;
+use crate::account::document::HierarchyDocument;
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::hash::hex;
+use crate::base::id::AccountId;
+use crate::base::profile::CustomerProfile;
+use crate::base::refusal::{Reason, Refusal};
+use crate::machine::command::Command;
+use crate::machine::query::View;
+use crate::machine::state::{RootRow, SlotData, State};
+use crate::placement::slot_of;
+
+/// The ETag of a customer or catalogue that does not exist.
+pub const ABSENT: &str = "none";
+
+/// Whether a comma-separated list has the `current` ETag. `*` matches everything that exists.
+pub fn matches(etags: &str, current: &str) -> bool {
+    etags.split(',').any(|etag| etag == current || etag == "*" && current != ABSENT)
+}
+
+/// The part of a customer's ETag that covers its hierarchy.
+pub fn hierarchy_part(etag: &str) -> &str {
+    etag.split('-').next().unwrap_or(etag)
+}
+
+pub fn of_profile(profile: &CustomerProfile) -> String {
+    format!("{:016x}", xxh3_64(&profile.encode_to_vec()))
+}
+
+/// The rejection of a change that was made from another version of `subject`.
+pub fn mismatch(subject: &str) -> Refusal {
+    let detail = format!("{subject} has changed since it was read; read it again, and repeat your change");
+    Refusal::new(Reason::PreconditionFailed, detail)
+}
+
+fn of_customer(row: &RootRow) -> String {
+    let contract = row.contracts.last().map_or(NO_CONTRACT, |version| version.hash);
+    format!("{}-{}", row.hierarchy.etag(), hex(&contract[..8]))
+}
+
+/// Covers the cycles that a grant can still apply to.
+fn of_open_cycles(row: &RootRow) -> String {
+    format!("{}/{}", row.cycles.open, row.cycles.ends_on.map_or(0, |day| day.0))
+}
+
+impl View {
+    /// The command for a grant that was prepared from this view. It is rejected if a cycle has been closed or the
+    /// customer ended since then, because the grant might never reach a bill.
+    #[doc(hidden)]
+    pub fn grant_command(&self, amendment: Amendment) -> Result<Command, Refusal> {
+        let Amendment { document, replaces, contract, .. } = amendment;
+        let command = Command::AmendContract { document, replaces, event: None };
+        if self.machine < THIRD_MACHINE {
+            return Ok(command);
+        }
+        Ok(command.if_match(&contract.root, &of_open_cycles(&self.root(&contract.root)?.row())))
+    }
+
+    /// The ETag of a customer's hierarchy and contract.
+    pub fn etag(&self, root: &AccountId) -> Result<String, Refusal> {
+        Ok(of_customer(&self.root(root)?.row()))
+    }
+
+    /// Checks the condition of a command, if it has one.
+    #[doc(hidden)]
+    pub fn check_if_match(&self, command: &Command) -> Result<(), Refusal> {
+        let Command::IfMatch { root, etags, command } = command else { return Ok(()) };
+        let slot = slot_of(root.as_str());
+        self.check_owned(slot)?;
+        check(self.slot(slot).map(|data| &**data), root, etags, command)
+    }
+}
+
+impl State {
+    pub(in crate::machine) fn check_if_match(
+        &self,
+        root: &AccountId,
+        etags: &str,
+        command: &Command,
+    ) -> Result<(), Refusal> {
+        let slot = slot_of(root.as_str());
+        self.check_owned(slot)?;
+        check(self.slots[usize::from(slot.0)].as_ref().map(|live| &live.data), root, etags, command)
+    }
+}
+
+/// A command that has already been executed passes, because it is repeated if its reply is lost.
+fn check(data: Option<&SlotData>, root: &AccountId, etags: &str, command: &Command) -> Result<(), Refusal> {
+    let customer = data.and_then(|data| Some((data, data.roots.number_of(root)?)));
+    let is_met = match command {
+        Command::PutHierarchy { job, .. } | Command::PutContract { job, .. } => match customer {
+            None => matches(etags, ABSENT),
+            Some((data, number)) => {
+                let row = data.roots[number].row();
+                is_done(&row.jobs, job) || matches_hierarchy(&row, etags, command) || matches(etags, &of_customer(&row))
+            }
+        },
+        Command::AmendContract { .. } => {
+            customer.is_some_and(|(data, number)| matches(etags, &of_open_cycles(&data.roots[number].row())))
+        }
+        Command::UpdateProfile { change, .. } => customer.is_some_and(|(data, number)| {
+            let profile = data.customer_profiles.get(number).current;
+            matches(etags, &of_profile(&profile)) || profile.changed(change).is_ok_and(|changed| changed == profile)
+        }),
+        _ => return Err(Refusal::new(Reason::Malformed, "this command cannot have a condition")),
+    };
+    if is_met { Ok(()) } else { Err(mismatch(&format!("customer '{root}'"))) }
+}
+
+fn matches_hierarchy(row: &RootRow, etags: &str, command: &Command) -> bool {
+    let Command::PutHierarchy { document, .. } = command else { return false };
+    let part = HierarchyDocument::from_json(document).ok().filter(|document| document.partial);
+    let excerpt = part.and_then(|part| row.hierarchy.excerpt(&part).ok());
+    excerpt.iter().chain([&*row.hierarchy]).any(|hierarchy| matches(etags, &hierarchy.etag()))
+}

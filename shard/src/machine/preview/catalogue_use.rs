@@ -1,0 +1,113 @@
+//! Tells how a shard's customers use a catalogue: their closed cycles, billing days and counted usage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::calendar::day_of_month;
+use crate::base::id::{CatalogueName, MeterId, SkuId};
+use crate::base::time::{CycleId, Timestamp};
+use crate::machine::customers::catalogues::first_changeable;
+use crate::machine::query::View;
+use crate::machine::state::SlotData;
+use crate::pricing::catalogue::{Catalogue, SkuIndex};
+
+/// The billing cycles of a catalogue's customers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CatalogueUse {
+    /// The latest end of a closed cycle, in its customer's local time.
+    pub closed_until: Timestamp,
+    /// The latest day of the month on which a customer's cycles start.
+    pub latest_billing_day: u8,
+}
+
+impl CatalogueUse {
+    /// A catalogue without customers.
+    pub const NONE: CatalogueUse = CatalogueUse { closed_until: Timestamp::FIRST, latest_billing_day: 1 };
+
+    pub fn join(self, other: CatalogueUse) -> CatalogueUse {
+        CatalogueUse {
+            closed_until: self.closed_until.max(other.closed_until),
+            latest_billing_day: self.latest_billing_day.max(other.latest_billing_day),
+        }
+    }
+
+    /// The earliest cycle that contains a day for any customer.
+    pub fn first_cycle_with(&self, day: Timestamp) -> CycleId {
+        let start = day_of_month(day.cycle().ordinal() as i32, self.latest_billing_day);
+        if day < start { day.cycle().previous() } else { day.cycle() }
+    }
+}
+
+impl View {
+    #[doc(hidden)]
+    pub fn catalogue_use(&self, name: &CatalogueName) -> CatalogueUse {
+        let customers = self.slots.values().flat_map(|data| {
+            let number = data.catalogues.iter().position(|known| known == name);
+            data.roots.iter().filter(move |root| number == Some(root.catalogue().into()))
+        });
+        customers.fold(CatalogueUse::NONE, |all, root| {
+            let (calendar, open) = (root.calendar(), first_changeable(root));
+            all.join(CatalogueUse {
+                closed_until: if root.first() < open { calendar.start(open) } else { Timestamp::FIRST },
+                latest_billing_day: if root.is_after_end(root.open()) { 1 } else { calendar.day() },
+            })
+        })
+    }
+
+    /// The SKUs whose counted usage would get another price from a `next` version that replaces `base`, each with the
+    /// first such cycle.
+    #[doc(hidden)]
+    pub fn repriced_usage(&self, base: &Catalogue, next: &Catalogue) -> BTreeMap<SkuId, CycleId> {
+        let start = next.effective.start();
+        let differs = |sku: &SkuIndex| next.first_price_difference(base, base.sku(*sku).id.as_str(), start).is_some();
+        let changed: BTreeSet<SkuIndex> = (0..base.skus().len() as u32).map(SkuIndex).filter(differs).collect();
+        let has_changed = |id: &&MeterId| {
+            base.meter_by_id(id.as_str())
+                .is_some_and(|meter| base.skus_of(meter).iter().any(|sku| changed.contains(sku)))
+        };
+        let meters = base.meters().iter().map(|meter| &meter.id).filter(has_changed).collect();
+        let versions = self.catalogues.get(&next.name).into_iter().flatten();
+        let until = versions.map(|version| version.effective).find(|cycle| *cycle > next.effective);
+
+        let mut repriced: BTreeMap<SkuId, CycleId> = BTreeMap::new();
+        for data in self.slots.values() {
+            let mut skus_by_metric = BTreeMap::new();
+            for (series, cycle) in data.usage_since(data.meter_numbers(&next.name, &meters), next.effective, self.stamp)
+            {
+                let cycle = CycleId::from_ordinal(cycle).filter(|cycle| until.is_none_or(|until| *cycle < until));
+                let root = &data.roots[data.series.meta_of(series).root() as u32];
+                let Some(cycle) = cycle.filter(|_| next.not_for.binary_search(root.name()).is_err()) else { continue };
+                let metric = data.series.rows[series as usize].metric;
+                let skus = skus_by_metric.entry(metric).or_insert_with(|| skus_of(data, metric, base));
+                for sku in skus.iter().filter(|sku| changed.contains(sku)).map(|sku| &base.sku(*sku).id) {
+                    let mut times = usage_times(data, series, cycle, root.calendar().start(cycle));
+                    if repriced.get(sku).is_none_or(|first| cycle < *first)
+                        && times.any(|at| !next.has_same_price(base, sku.as_str(), at))
+                    {
+                        repriced.insert(sku.clone(), cycle);
+                    }
+                }
+            }
+        }
+        repriced
+    }
+}
+
+fn skus_of(data: &SlotData, metric: u32, catalogue: &Catalogue) -> Vec<SkuIndex> {
+    let (meter, series) = data.metric(metric);
+    let Some(meter) = catalogue.meter_by_id(meter) else { return Vec::new() };
+    // A series does not name the size classes of its records.
+    match catalogue.meter(meter).sizes() {
+        [] => catalogue.skus_by_hours(meter, &series.operation, &series.region, &series.attributes),
+        _ => catalogue.skus_of(meter).to_vec(),
+    }
+}
+
+/// The start of each bucket in which a series has usage.
+fn usage_times(data: &SlotData, series: u32, cycle: CycleId, start: Timestamp) -> impl Iterator<Item = Timestamp> {
+    let meter = data.meter_of(series);
+    let length = meter.bucket_in(cycle.ordinal()).length().unwrap_or(0);
+    data.cells(series, cycle.ordinal()).map(move |(bucket, _)| {
+        let by_size = meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket));
+        Timestamp(start.0 + length * i64::from(by_size.map_or(bucket.unwrap_or(0), |(_, time)| time)))
+    })
+}

@@ -1,0 +1,4 @@
+//! Answers questions about a change without making it.
+
+pub mod catalogue_use;
+mod rehearsal;

@@ -1,0 +1,71 @@
+//! Applies commands to a throwaway copy of a shard, so that a preview runs the same checks as the real step.
+
+use std::collections::BTreeSet;
+
+use crate::base::id::Slot;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
+use crate::machine::apply::roots_of_command;
+use crate::machine::command::{Command, CommandOutcome, Outcome};
+use crate::machine::encoding::codec::{Entry, decode_outcome};
+use crate::machine::query::View;
+use crate::machine::state::{Blobs, LiveSlot, State};
+use crate::placement::slot_of;
+use crate::usage::deduplication::Deduplication;
+use crate::usage::series::SeriesIndex;
+
+impl Command {
+    /// The slots of the customers that the command changes.
+    #[doc(hidden)]
+    pub fn customer_slots(&self) -> Vec<Slot> {
+        roots_of_command(self).iter().map(|root| slot_of(root.as_str())).collect()
+    }
+}
+
+impl View {
+    /// The first of some document commands that the shard would reject, with its position. The view must have the
+    /// customers' slots, and all slots for a catalogue version.
+    #[doc(hidden)]
+    pub fn rehearse(&self, commands: &[Command], now: Timestamp, blobs: &dyn Blobs) -> Option<(usize, Refusal)> {
+        let mut state = self.scratch_copy(&commands.iter().flat_map(Command::customer_slots).collect());
+        commands.iter().enumerate().find_map(|(position, command)| {
+            // Holds only delay other changes.
+            state.pending = Default::default();
+            let entry = Entry::Commands { stamp: now, generation: 1, commands: vec![command.clone()] };
+            let refusal = match state.apply_decoded(state.index + 1, &entry, blobs) {
+                Ok(result) => first_refusal(&result.outcome)?,
+                Err(halt) => Refusal::new(Reason::CatalogueChanging, halt.to_string()),
+            };
+            Some((position, refusal))
+        })
+    }
+
+    /// The copy shares the view's memory until it is written to. It has no record ids, and only the `indexed` slots
+    /// can look up accounts.
+    pub(in crate::machine) fn scratch_copy(&self, indexed: &BTreeSet<Slot>) -> State {
+        let mut state = State {
+            identity: self.identity.clone(),
+            index: self.index,
+            stamp: self.stamp,
+            machine: self.machine,
+            catalogues: self.catalogues.clone(),
+            migrations: self.migrations.clone(),
+            ..State::new(self.shard)
+        };
+        for data in self.slots.values() {
+            let deduplication = Deduplication { producers: data.deduplication.producers.clone(), ..Default::default() };
+            let copy = data.copy_with((data.series.clone(), data.roots.clone(), data.counters.clone(), deduplication));
+            let index = if indexed.contains(&data.slot) { data.series.build_index() } else { SeriesIndex::default() };
+            state.slots[usize::from(data.slot.0)] = Some(Box::new(LiveSlot::with_index(index, copy)));
+        }
+        state
+    }
+}
+
+fn first_refusal(outcome: &[u8]) -> Option<Refusal> {
+    let Ok(Outcome::Commands(outcomes)) = decode_outcome(outcome) else { unreachable!("commands have outcomes") };
+    outcomes.into_iter().find_map(|outcome| match outcome {
+        CommandOutcome::Refused(refusal) => Some(refusal),
+        CommandOutcome::Done(_) => None,
+    })
+}

@@ -62,16 +62,20 @@ export function requestOf(operation: Operation, fields: Fields = {}, text?: stri
 }
 
 /** Any answer of a node, whatever its status. */
-export async function send(request: ReturnType<typeof requestOf>, type: string, signal?: AbortSignal) {
-  const headers = { authorization: `Bearer ${session.token}`, ...(request.body && { "content-type": type }) };
+export async function send(request: ReturnType<typeof requestOf>, type: string, signal?: AbortSignal, etag?: string) {
+  const headers = {
+    authorization: `Bearer ${session.token}`,
+    ...(request.body && { "content-type": type }),
+    ...(etag && { "if-match": `"${etag}"` }),
+  };
   return fetch(request.url, { method: request.verb, headers, body: request.body, signal }).catch(() => {
     throw new Problem("the node did not respond; try again, or open the console on another node");
   });
 }
 
-async function respond(operation: Operation, fields?: Fields, text?: string, signal?: AbortSignal) {
+async function respond(operation: Operation, fields?: Fields, text?: string, signal?: AbortSignal, etag?: string) {
   const type = text === undefined ? "application/json" : "application/yaml";
-  const response = await send(requestOf(operation, fields, text), type, signal);
+  const response = await send(requestOf(operation, fields, text), type, signal, etag);
   if (response.ok) return response;
   const said = await response.json().catch(() => ({}));
   const detail = said.detail ?? `the node returned HTTP status ${response.status}`;
@@ -79,8 +83,14 @@ async function respond(operation: Operation, fields?: Fields, text?: string, sig
   throw new Problem(detail, response.status, said.reason);
 }
 
-export async function call<K extends Operation>(operation: K, fields?: Fields, text?: string): Promise<Answer<K>> {
-  return (await respond(operation, fields, text)).json();
+/** With an `etag`, the node rejects the call if the document has changed since. */
+export async function call<K extends Operation>(
+  operation: K,
+  fields?: Fields,
+  text?: string,
+  etag?: string,
+): Promise<Answer<K>> {
+  return (await respond(operation, fields, text, undefined, etag)).json();
 }
 
 /** The server-sent events of a call, each as its name and its data. */

@@ -319,4 +319,26 @@ describe("the console's forms", { skip }, () => {
     const { bills } = await node.call("/v1/customers/cedar/bills");
     assert.deepEqual(bills.map((bill) => bill.payable).sort(), ["-30.00", "130.00"]);
   });
+
+  visit("a price changes from a day, and the editor does not undo that", async (page, go) => {
+    await go("prices/price?catalogue=api&sku=images");
+    await field(page, "Rate in EUR").fill("3");
+    await field(page, "Or from a day").fill(`${NEXT_MONTH}-16`);
+    await preview(page);
+    await apply(page);
+    const { rate, changes } = (await catalogue()).prices.find(({ id }) => id === "images");
+    assert.deepEqual([rate, changes], ["4", [{ from: `${NEXT_MONTH}-16T00:00:00Z`, rate: "3" }]]);
+
+    await go("prices/change?catalogue=api");
+    await preview(page);
+    await node.call("/v1/catalogues/api/price-changes", {
+      body: { sku: "images", from: `${NEXT_MONTH}-20`, rate: "2" },
+    });
+    await button(page, "Apply…").click();
+    await button(page, "Apply").click();
+    await page.getByText("has changed since this preview").waitFor();
+    await page.keyboard.press("Escape");
+    await button(page, "Preview effect").click();
+    await page.getByText("has changed since you opened the editor").waitFor();
+  });
 });

@@ -21,7 +21,7 @@ export type Price = {
   rate?: string;
   tiers?: Tier[];
   bound?: string;
-  changes?: unknown[];
+  changes?: { from: string; rate?: string; tiers?: Tier[] }[];
   reached_by?: unknown[];
 };
 
@@ -65,7 +65,7 @@ export type Catalogue = {
 /** The newest version of a catalogue. */
 export async function readCatalogue(name: string) {
   const reply = await call("Documents.ShowCatalogue", { name });
-  return { catalogue: reply.document as Catalogue, base: { name, version: reply.version!.version!.version } };
+  return { catalogue: reply.document as Catalogue, etag: reply.etag };
 }
 
 /** The latest version of each plan. A catalogue lists the versions of a plan oldest first. */

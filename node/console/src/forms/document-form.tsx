@@ -5,11 +5,15 @@ import { call, newReference } from "../api";
 import { useAction } from "../hooks";
 import { count, monthAfter, monthName, thisMonth } from "../numbers";
 import { Card, Failure, Notice, Select } from "../ui";
-import { type Effect, EffectView, type Proposal } from "./effect";
+import { check, type Effect, EffectView, type Proposal } from "./effect";
 
 /** The number of customers that are priced before the user has to ask for more. */
 const CUSTOMERS_AT_ONCE = 2000;
 const PAGE_SIZE = 100;
+
+async function begin(proposal: Proposal, cycle: string): Promise<Effect> {
+  return { ...proposal, job: newReference(), findings: await check(proposal), cycle, rows: [], next: "" };
+}
 
 export function DocumentForm(props: {
   /** The state of the fields. A preview is hidden as soon as this changes. */
@@ -23,7 +27,7 @@ export function DocumentForm(props: {
   const { draft, cycle } = props;
   const [priced, setPriced] = useState(0);
   const preview = useAction(async (earlier?: Effect) => {
-    const effect: Effect = earlier ?? { ...(await props.propose()), job: newReference(), cycle, rows: [], next: "" };
+    const effect: Effect = earlier ?? (await begin(await props.propose(), cycle));
     let { rows, next } = effect;
     for (let pages = 0; pages < CUSTOMERS_AT_ONCE / PAGE_SIZE; pages++) {
       setPriced(rows.length);

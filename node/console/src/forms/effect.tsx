@@ -1,7 +1,7 @@
 // Shows how proposed documents would change each payer's bill, and applies them.
 import type { ComponentChildren as Children } from "preact";
 import { parseAllDocuments } from "yaml";
-import { call, Problem, type Schemas } from "../api";
+import { call, type Fields, Problem, type Schemas } from "../api";
 import { link } from "../hooks";
 import { change, count, descending, exact, groups, money, monthName, number, signed, sum } from "../numbers";
 import { EffectReport } from "../report";
@@ -18,8 +18,12 @@ export type Proposal = {
   text: string;
   /** The document that the proposal replaces. */
   before?: Header;
-  /** The catalogue version that a form built the documents from. They are applied only while it is the newest. */
-  base?: { name: string; version: number };
+  /** The ETag of the catalogue or customer that the documents were built from. */
+  etag?: string;
+  /** Whether the user wrote the text, instead of filling in a form. */
+  isWritten?: boolean;
+  /** The fields of a dated price change. It is applied instead of the text, which then only shows the effect. */
+  priceChange?: Fields;
   /** Further facts about the change, shown above the affected payers. */
   notes?: Children;
 };
@@ -27,28 +31,39 @@ export type Proposal = {
 export type Effect = Proposal & {
   /** The job ID. Every attempt to apply one preview uses it, so that a retry applies nothing twice. */
   job: string;
+  /** The result of `check`. */
+  findings: Children;
   cycle: string;
   rows: Row[];
   /** The page token of the customers that have not been priced yet. */
   next: string;
 };
 
-/** A catalogue is applied as a whole, so a stale copy would undo a colleague's change. */
-async function checkBase({ base, job }: Effect) {
-  if (!base) return;
-  const { versions } = await call("Documents.ListCatalogues.2", { name: base.name });
-  if (versions.at(-1)?.version?.version === base.version) return;
-
-  // The newer version may be the result of an earlier attempt whose response was lost.
-  await call("Documents.Job", { job }).catch((problem: Problem) => {
-    if (problem.status !== 404) throw problem;
-    throw new Problem(`catalogue ${base.name} has changed since this preview; preview the effect again`);
-  });
+/** The warnings that applying would give, or its rejection. */
+export async function check({ text, priceChange }: Proposal): Promise<Children> {
+  const checked = priceChange
+    ? call("Changes.SetPrice", { ...priceChange, dry_run: true })
+    : call("Changes.CheckText", {}, text);
+  return checked.then(
+    ({ warnings }) =>
+      warnings.map((warning) => (
+        <Notice key={warning} tone="warn">
+          {sentence(warning)}
+        </Notice>
+      )),
+    (problem: Problem) => <Notice tone="bad">This change cannot be applied. {sentence(problem.message)}</Notice>,
+  );
 }
 
-async function apply(effect: Effect) {
-  await checkBase(effect);
-  const { job, state } = await call("Documents.ApplyText", { job: effect.job }, effect.text);
+async function apply({ job, text, etag, priceChange }: Effect) {
+  const applied = priceChange
+    ? call("Changes.SetPrice", { ...priceChange, job }, undefined, etag)
+    : call("Documents.ApplyText", { job }, text, etag);
+  const { state } = await applied.catch((problem: Problem) => {
+    throw problem.status === 412
+      ? new Problem("the document has changed since this preview; preview the effect again")
+      : problem;
+  });
   return (
     <Notice tone="good">
       {state === "done" ? "The documents were applied" : "The documents are being applied"}:{" "}
@@ -64,7 +79,7 @@ export function EffectView({ effect, onMore }: { effect: Effect; onMore(): void 
   const after = before && documents.find((document) => idOf(document) === idOf(before));
   const failed = rows.filter((row) => row.problem);
   const sparesSubscribers =
-    !effect.base && documents.some((own) => own.kind === "Plan" && (own.for ?? "new") === "new");
+    effect.isWritten && documents.some((own) => own.kind === "Plan" && (own.for ?? "new") === "new");
   const actions = (
     <Opener label="Apply…" title="Apply documents" tone="primary">
       <Form submit="Apply" action={() => apply(effect)}>
@@ -94,12 +109,13 @@ export function EffectView({ effect, onMore }: { effect: Effect; onMore(): void 
           <code>for: renewal</code>.
         </Notice>
       )}
+      {effect.findings}
       {effect.notes}
       {after && (
         <Card title="Document changes">
           <div class="stack">
             <Changes before={before} after={after} />
-            {effect.base && (
+            {!effect.isWritten && (
               <details>
                 <summary>Show document</summary>
                 <Copy text={text} />

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { Problem } from "../api";
 import { link, type Query, useLoad } from "../hooks";
-import { amountIn, cycleOr, dayAfter, exact, monthAfter, monthName, sum, thisMonth, times, today } from "../numbers";
+import { amountIn, cycleOr, dayAfter, exact, monthAfter, sum, thisMonth, times, today } from "../numbers";
 import { Card, Loaded, Notice, Page, Table, yamlOf } from "../ui";
 import { type Allowance, type Catalogue, type Fee, latestPlans, type Plan, readCatalogue } from "./catalogue";
 import { CatalogueNotes } from "./catalogue-notes";
@@ -69,7 +69,7 @@ function PlanForm({ catalogue, previous, cycle }: { catalogue: Catalogue; previo
   const { fees = [], allowances = [] } = plan;
 
   const propose = async () => {
-    const { catalogue: newest, base } = await readCatalogue(catalogue.name);
+    const { catalogue: newest, etag } = await readCatalogue(catalogue.name);
     const latest = latestVersion(newest, plan.name);
     if (latest && !previous) throw new Problem(`the plan ${plan.name} already exists; choose another name`);
     if (JSON.stringify(latest) !== JSON.stringify(previous)) {
@@ -79,18 +79,12 @@ function PlanForm({ catalogue, previous, cycle }: { catalogue: Catalogue; previo
       <>
         <CatalogueNotes catalogue={newest} cycle={cycle} />
         {(plan.for ?? "new") === "new" && <Notice tone="quiet">Existing subscriptions are not affected.</Notice>}
-        {plan.effective < newest.effective && (
-          <Notice tone="warn">
-            The plan is stored in the newest catalogue version, so it cannot be used before{" "}
-            {monthName(newest.effective)}.
-          </Notice>
-        )}
         <FeeTotals before={previous} after={plan} currency={catalogue.currency} />
       </>
     );
     const [trial_days, notice_days] = [plan.trial_days, plan.notice_days].map((days) => Number(days) || undefined);
     const before = previous ?? { kind: plan.kind, name: plan.name };
-    return { text: yamlOf({ ...plan, trial_days, notice_days }), before, base, notes };
+    return { text: yamlOf({ ...plan, trial_days, notice_days }), before, etag, notes };
   };
 
   return (

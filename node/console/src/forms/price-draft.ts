@@ -1,5 +1,5 @@
 // Turns the fields of the price form into the next catalogue version. Everything else in the catalogue stays as it is.
-import { Problem } from "../api";
+import { type Fields, Problem } from "../api";
 import { exact } from "../numbers";
 import type { Catalogue, Meter, Price, Sku, Tier } from "./catalogue";
 
@@ -11,6 +11,8 @@ export const MODELS: Record<string, string> = {
 
 export type PriceDraft = {
   effective: string;
+  /** A first day, which replaces `effective`. */
+  day?: string;
   model: string;
   rate?: string;
   tiers: Tier[];
@@ -36,16 +38,16 @@ export const NEW_METER = "new meter";
 export const priceOf = (catalogue: Catalogue, sku: Sku): Price =>
   catalogue.prices?.find((price) => price.id === sku.price) ?? { id: sku.id, model: "per_unit", rate: sku.rate };
 
-/** Dated changes and tiers reached by other meters would override what the form shows. */
-export const isEditable = (price: Price) =>
-  price.model in MODELS && !price.changes?.length && !price.reached_by?.length;
+/** Tiers reached by other meters would override what the form shows. */
+export const isEditable = (price: Price) => price.model in MODELS && !price.reached_by?.length;
 
 /** The IDs of the other SKUs that have the same price. */
 export const sharersOf = (catalogue: Catalogue, sku: Sku) =>
   (catalogue.skus ?? []).filter((other) => other !== sku && sku.price && other.price === sku.price).map(({ id }) => id);
 
 export function draftOf(price: Price | undefined, effective: string): PriceDraft {
-  const { model = "per_unit", rate, tiers } = price ?? {};
+  const model = price?.model ?? "per_unit";
+  const { rate, tiers } = price?.changes?.at(-1) ?? price ?? {};
   return { effective, model, rate: rate ?? tiers?.[0].rate, tiers: tiers ?? [{ rate }, {}], changesShared: false };
 }
 
@@ -80,8 +82,8 @@ export function withPrice(catalogue: Catalogue, skuId: string, draft: PriceDraft
   if (isFlat && !sku.price) return { ...next, skus: skusWith({ rate: draft.rate }) };
 
   const price: Price = isFlat
-    ? { ...old, model: draft.model, rate: draft.rate, tiers: undefined, bound: undefined }
-    : { ...old, model: draft.model, rate: undefined, tiers: checkedTiers(draft.tiers) };
+    ? { ...old, model: draft.model, rate: draft.rate, tiers: undefined, bound: undefined, changes: undefined }
+    : { ...old, model: draft.model, rate: undefined, tiers: checkedTiers(draft.tiers), changes: undefined };
   if (sku.price && (draft.changesShared || !sharersOf(catalogue, sku).length)) {
     return { ...next, prices: prices.with(prices.indexOf(old), price) };
   }
@@ -92,6 +94,21 @@ export function withPrice(catalogue: Catalogue, skuId: string, draft: PriceDraft
     ...next,
     skus: skusWith({ rate: undefined, price: id }),
     prices: [...prices, structuredClone({ ...price, id })],
+  };
+}
+
+/** The request for a price that has or gets a dated change. The node chooses the catalogue versions for it. */
+export function priceChangeOf(catalogue: Catalogue, sku: Sku, draft: PriceDraft): Fields | undefined {
+  const price = priceOf(catalogue, sku);
+  if (!draft.day && !price.changes?.length) return undefined;
+  if (draft.model !== price.model)
+    throw new Problem("a price with dated changes keeps its charge model; to change the model, use the YAML editor");
+  const amounts = price.model === "per_unit" ? { rate: draft.rate } : { tiers: checkedTiers(draft.tiers) };
+  return {
+    name: catalogue.name,
+    sku: draft.changesShared ? price.id : sku.id,
+    from: draft.day ?? draft.effective,
+    ...amounts,
   };
 }
 

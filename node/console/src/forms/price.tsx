@@ -1,5 +1,6 @@
 // The form that adds a SKU or changes the price of one.
 import { useState } from "preact/hooks";
+import { Problem } from "../api";
 import { link, type Query, useLoad } from "../hooks";
 import { cycleOr, monthAfter, monthName, thisMonth } from "../numbers";
 import { Loaded, Notice, Page, yamlOf } from "../ui";
@@ -13,6 +14,7 @@ import {
   MODELS,
   NEW_METER,
   type PriceDraft,
+  priceChangeOf,
   priceOf,
   sharersOf,
   type SkuDraft,
@@ -29,9 +31,8 @@ export function PricePage({ query }: { query: Query }) {
     if (sku && !isEditable(priceOf(catalogue, sku))) {
       return (
         <Notice tone="quiet">
-          This form edits flat rates, graduated tiers and volume tiers. This price has another charge model, dated
-          changes, or tiers that depend on other meters.{" "}
-          <a href={link(["prices", "change"], { catalogue: name })}>Edit it as YAML.</a>
+          This form edits flat rates, graduated tiers and volume tiers. This price has another charge model, or tiers
+          that depend on other meters. <a href={link(["prices", "change"], { catalogue: name })}>Edit it as YAML.</a>
         </Notice>
       );
     }
@@ -58,11 +59,26 @@ function PriceForm({ catalogue, sku, cycle }: { catalogue: Catalogue; sku?: Sku;
   const edit = (fields: Partial<PriceDraft>) => setDraft({ ...draft, ...fields });
 
   const propose = async () => {
-    const { catalogue: newest, base } = await readCatalogue(catalogue.name);
+    const { catalogue: newest, etag } = await readCatalogue(catalogue.name);
+    const current = newest.skus?.find(({ id }) => id === sku?.id);
+    if (sku && current && JSON.stringify(priceOf(newest, current)) !== JSON.stringify(priceOf(catalogue, sku))) {
+      throw new Problem(`the price of ${sku.id} has changed since you opened this form; reload the page`);
+    }
     // The cluster keeps the plans of a catalogue that omits them.
     const before = { ...newest, plans: undefined };
     const after = withPrice(sku ? before : withSku(before, newSku), sku?.id ?? newSku.id!, draft);
-    return { text: yamlOf(after), before, base, notes: <Notes catalogue={newest} sku={sku} cycle={cycle} /> };
+    const priceChange = sku && priceChangeOf(catalogue, sku, draft);
+    const notes = (
+      <>
+        {priceChange && (
+          <Notice tone="quiet">
+            The new price starts on {draft.day ?? "each customer's billing day"}. The figures apply it to a whole month.
+          </Notice>
+        )}
+        <Notes catalogue={newest} sku={sku} cycle={cycle} />
+      </>
+    );
+    return { text: yamlOf(after), before: priceChange ? undefined : before, etag, priceChange, notes };
   };
 
   const sharers = sku ? sharersOf(catalogue, sku) : [];
@@ -136,6 +152,7 @@ function PriceForm({ catalogue, sku, cycle }: { catalogue: Catalogue; sku?: Sku;
         of={months.map((month) => [month, monthName(month)])}
         onChange={(effective) => edit({ effective })}
       />
+      {sku && <TextField label="Or from a day" format="date" value={draft.day} onChange={(day) => edit({ day })} />}
     </DocumentForm>
   );
 }

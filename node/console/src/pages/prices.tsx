@@ -1,5 +1,6 @@
 // Price lists by version, and a change of documents: nothing is applied before its effect on real usage has been seen.
 import { useState } from "preact/hooks";
+import { parseAllDocuments } from "yaml";
 import { call, may, Problem } from "../api";
 import { Changes } from "../forms/changes";
 import { DocumentForm } from "../forms/document-form";
@@ -252,18 +253,24 @@ function Price({ of, pools = [] }: { of: Document; pools?: Document[] }) {
 }
 
 /** The newest version of a price list or a contract. Plans stay as they are where a price list leaves them out. */
-async function current({ catalogue: name, customer }: Query): Promise<Document | undefined> {
+async function current({ catalogue: name, customer }: Query): Promise<{ before?: Document; etag?: string }> {
   if (customer) {
-    const newest = (await call("Documents.ShowDocuments", { customer })).contracts.at(-1)?.document as Document;
-    return newest ?? { kind: "Contract", customer, effective: thisMonth(), clauses: [] };
+    const { contracts, etag } = await call("Documents.ShowDocuments", { customer });
+    const newest = contracts.at(-1)?.document as Document;
+    return { before: newest ?? { kind: "Contract", customer, effective: thisMonth(), clauses: [] }, etag };
   }
-  if (!name) return undefined;
-  const { plans: _, ...rest } = await catalogue(name);
-  return rest;
+  if (!name) return {};
+  const { document, etag } = await call("Documents.ShowCatalogue", { name });
+  const { plans: _, ...before } = document as Document;
+  return { before, etag };
 }
 
+/** The catalogue or customer that a document belongs to. */
+const subjectOf = (document?: Document) =>
+  document?.customer ? `customer ${document.customer}` : `catalogue ${document?.catalogue ?? document?.name}`;
+
 export function PriceChange({ query }: { query: Query }) {
-  const state = useLoad(async () => ({ before: await current(query) }), [query.catalogue, query.customer]);
+  const state = useLoad(() => current(query), [query.catalogue, query.customer]);
   const above = query.customer ? (
     <a href={link(["customers", query.customer])}>{query.customer}</a>
   ) : (
@@ -276,7 +283,9 @@ export function PriceChange({ query }: { query: Query }) {
       lead="Edit the document or upload files. You must preview the effect on actual usage before you can apply the change."
     >
       <Loaded state={state}>
-        {({ before }) => <Editor before={before} cycle={cycleOr(query.cycle, monthAfter(thisMonth(), -1))} />}
+        {({ before }) => (
+          <Editor query={query} before={before} cycle={cycleOr(query.cycle, monthAfter(thisMonth(), -1))} />
+        )}
       </Loaded>
     </Page>
   );
@@ -293,7 +302,7 @@ function successor(before: Document): Document {
   return { ...before, effective, clauses, starts: before.starts ?? before.effective };
 }
 
-function Editor({ before, cycle }: { before?: Document; cycle: string }) {
+function Editor({ query, before, cycle }: { query: Query; before?: Document; cycle: string }) {
   // A draft outlives a look at another page, until the document that it began with changes.
   const first = before ? `${yamlOf(successor(before))}\n` : "";
   const key = `draft ${before?.customer ?? before?.name}`;
@@ -309,7 +318,17 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
     edit((await Promise.all([...(files ?? [])].map((file) => file.text()))).join("\n---\n"));
   const propose = async () => {
     if (!text.trim()) throw new Problem("the editor is empty; enter a document or upload a file");
-    return { text, before };
+    const isEdited = parseAllDocuments(text, { schema: "failsafe" }).map(
+      (parsed) => !parsed.errors.length && subjectOf(parsed.toJS()) === subjectOf(before),
+    );
+    const latest = await current(query);
+    if (isEdited.includes(true) && JSON.stringify(latest.before) !== JSON.stringify(before)) {
+      throw new Problem(
+        `${subjectOf(before)} has changed since you opened the editor; copy your edits and reload the page`,
+      );
+    }
+    // One ETag cannot cover other catalogues or customers.
+    return { text, before, isWritten: true, etag: isEdited.includes(false) ? undefined : latest.etag };
   };
   return (
     <DocumentForm draft={text} cycle={cycle} propose={propose}>

@@ -345,6 +345,7 @@ impl Machine {
             blobs: Arc::new(FaultyBlobs::open(self.blobs.clone(), life, bug, misreads)),
             small_reads: Vec::new(),
             clock: Arc::new(SkewedClock { base: settings.base, ahead: self.ahead.clone() }),
+            injected_bug: bug.and_then(ClusterBug::in_node),
             trusts_own_clock: bug == Some(ClusterBug::ClockAhead),
             machine: MACHINE_VERSION,
             others,

@@ -1,5 +1,5 @@
-//! Faults of a cluster that are put in on purpose, to see that the simulation finds them: each is a bug that a real one
-//! could have, in what surrounds the product's code (its disks, its wire, its clock, its clients), never in that code.
+//! Bugs that are injected on purpose, to see that the simulation finds them. Most are in the node's disks, network,
+//! clock or clients. A few switch off a safeguard of the node.
 //! Where each takes effect is in [`crate::environment`], [`crate::faults`], [`crate::groups`] and
 //! [`crate::simulation`].
 
@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use clap::ValueEnum;
+use reckoner_node::base::injected_bug::InjectedBug;
 
 use crate::recorded_seeds::RecordedSeeds;
 use crate::{failure_cause, soak};
@@ -93,6 +94,24 @@ pub enum ClusterBug {
     TransfersNotKept,
     /// A cycle that was cut counts again after a restart: what is late counts as in time.
     CutForgotten,
+    /// A change that was made from an outdated document replaces the current one.
+    VersionsIgnored,
+    /// A rejected job keeps its holds.
+    HoldsKept,
+    /// A new shard starts at machine version 1.
+    ShardStartsOld,
+}
+
+impl ClusterBug {
+    /// The safeguard that the bug switches off, if any.
+    pub(crate) fn in_node(self) -> Option<InjectedBug> {
+        match self {
+            ClusterBug::VersionsIgnored => Some(InjectedBug::VersionsIgnored),
+            ClusterBug::HoldsKept => Some(InjectedBug::HoldsKept),
+            ClusterBug::ShardStartsOld => Some(InjectedBug::ShardStartsOld),
+            _ => None,
+        }
+    }
 }
 
 /// Which simulation runs.
@@ -170,6 +189,9 @@ pub const FAULTS: &[Fault] = &[
     fault(ClusterBug::StaleNumbers, Layer::Nodes, 20),
     fault(ClusterBug::CutForgotten, Layer::Nodes, 20),
     fault(ClusterBug::TransfersNotKept, Layer::Nodes, 20),
+    fault(ClusterBug::VersionsIgnored, Layer::Nodes, 10),
+    fault(ClusterBug::HoldsKept, Layer::Nodes, 10),
+    fault(ClusterBug::ShardStartsOld, Layer::Nodes, 10),
 ];
 
 /// The word of a value on the command line.

@@ -42,7 +42,6 @@ pub async fn work(world: World) -> turmoil::Result {
         world.check((reply.refused == 0).then_some(()).ok_or_else(|| format!("an import is refused: {reply:?}")));
     }
 
-    world.keeps_ids().await;
     let (mut requests, mut is_closed) = ([0; CUSTOMERS], false);
     for id in 0.. {
         let is_over = world.now() >= cycle.end();
@@ -99,7 +98,7 @@ pub(crate) async fn push(client: &Client, record: &UsageRecord) -> turmoil::Resu
 }
 
 /// Whether a bill run has left nobody behind. One that takes long is given up, and the next goes on.
-async fn close_all(client: &Client, cycle: CycleId) -> Result<bool, ()> {
+pub(crate) async fn close_all(client: &Client, cycle: CycleId) -> Result<bool, ()> {
     let run = async {
         let mut progress = client.close_all(cycle).await.map_err(drop)?;
         while let Some(told) = progress.message().await.map_err(drop)? {

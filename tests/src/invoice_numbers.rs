@@ -10,6 +10,7 @@ use reckoner_client::proto::ListNumberSeriesRequest;
 use reckoner_shard::base::id::AccountId;
 use serde_json::{Value, json};
 
+use crate::business;
 use crate::imported_customers;
 use crate::world::{ROOTS, World, root};
 
@@ -60,7 +61,8 @@ async fn check(world: &World, client: &Client) -> anyhow::Result<()> {
         anyhow::ensure!(counters.iter().copied().eq(1..=counters.len() as u64), "{year} has {counters:?}");
         expected.push((format!("{year}-{}", counters.len() + 1), 0));
     }
-    let series = client.list_number_series(ListNumberSeriesRequest {}).await?.series;
+    let mut series = client.list_number_series(ListNumberSeriesRequest {}).await?.series;
+    series.retain(|series| !series.next.starts_with(business::terms::NUMBER_PREFIX));
     let mut listed: Vec<_> = series.iter().map(|own| (own.next.clone(), own.gaps.len())).collect();
     listed.sort();
     anyhow::ensure!(listed == expected, "the bills have {by_year:?}, but the series are {series:?}");

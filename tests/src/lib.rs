@@ -2,6 +2,7 @@
 //! use it are in `it/`.
 
 pub mod account_transfers;
+mod business;
 pub mod cli;
 pub mod cluster;
 pub mod cluster_bugs;

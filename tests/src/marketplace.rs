@@ -89,7 +89,6 @@ pub async fn work(world: World) -> turmoil::Result {
     )
     .await?;
 
-    world.keeps_ids().await;
     let (cycle, template): (CycleId, _) = (BILLED.parse()?, draw_row(&mut random).0);
     let bill = async |buyer: &AccountId| -> turmoil::Result {
         for (service, percent, _) in SERVICES {
@@ -164,7 +163,7 @@ async fn set_up(client: &Client, imports: [ImportRequest; 2]) -> turmoil::Result
     Ok(())
 }
 
-async fn close(client: &Client, customer: &AccountId, cycle: CycleId) -> turmoil::Result {
+pub(crate) async fn close(client: &Client, customer: &AccountId, cycle: CycleId) -> turmoil::Result {
     loop {
         match insist(async || client.close(customer, cycle).await).await {
             Ok(reply) if reply.state == "issued" => return Ok(()),

@@ -265,9 +265,6 @@ impl Producer {
     /// and a little more: everything has to work again.
     pub async fn work(mut self) -> turmoil::Result {
         self.world.opened().await;
-        if self.by_id {
-            self.world.keeps_ids().await;
-        }
 
         // The producer ends after two complete rounds without faults.
         let mut after = 0;

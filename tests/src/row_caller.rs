@@ -49,9 +49,6 @@ impl RowCaller {
     /// Pushes until the storm is over and every row has its verdict, and then a little more.
     pub async fn work(mut self) -> turmoil::Result {
         self.world.opened().await;
-        if self.by_id {
-            self.world.keeps_ids().await;
-        }
         let producer = ProducerId::new(&self.name).expect("a name");
         let mut after = 0;
         while after < 2 {

@@ -22,6 +22,7 @@ use reckoner_shard::usage::ids::ID_BYTES;
 use serde_json::json;
 
 use crate::account_transfers::{self, TransferProgress};
+use crate::business;
 use crate::cluster::{Machine, Settings};
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
@@ -338,6 +339,10 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         bystanders.push(marketplace::NAME.to_owned());
         sim.client(marketplace::NAME, marketplace::work(world.clone()));
     }
+    if bug.is_none_or(|bug| bug.in_node().is_some()) && !plan.quiet {
+        bystanders.push(business::actor::NAME.to_owned());
+        sim.client(business::actor::NAME, business::actor::work(world.clone()));
+    }
     bystanders.push(outside_caller::NAME.to_owned());
     sim.client(outside_caller::NAME, outside_caller::work(world.clone()));
 
@@ -381,6 +386,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         for machine in &world.machines {
             world.check(machine.equal());
         }
+        world.check_machine_versions();
         if let Some(cause) = world.shared.lock().run.failure.take() {
             break Err(cause);
         }

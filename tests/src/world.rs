@@ -14,7 +14,7 @@ use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::error::Error;
 use reckoner_client::trust::credentials::Credentials;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::sealing::SEALING_MACHINE;
+use reckoner_shard::machine::state::MACHINE_VERSION;
 use serde_json::json;
 
 use crate::cluster::{self, Machine, Settings};
@@ -115,7 +115,17 @@ impl World {
 
     /// The same with other credentials.
     pub fn client_with(&self, number: u64, credentials: Credentials) -> Client {
-        let endpoints: Vec<String> = self.machines.iter().map(|machine| cluster::address(machine.number)).collect();
+        self.connect(number, credentials, 0)
+    }
+
+    /// An administrator's client that starts with the node at this position.
+    pub(crate) fn client_from(&self, number: u64, first: usize) -> Client {
+        self.connect(number, Credentials::Secret(cluster::SECRET.clone()), first)
+    }
+
+    fn connect(&self, number: u64, credentials: Credentials, first: usize) -> Client {
+        let mut endpoints: Vec<String> = self.machines.iter().map(|machine| cluster::address(machine.number)).collect();
+        endpoints.rotate_left(first);
         let config = ClientConfig {
             deadline: Duration::from_secs(10),
             attempt: Duration::from_secs(2),
@@ -148,17 +158,12 @@ impl World {
         }
     }
 
-    /// Waits until ids are safe to send. A new shard runs machine version 1 until every node has answered, and that
-    /// version drops the ids that exceed a small memory budget.
-    pub async fn keeps_ids(&self) {
-        let is_upgraded = || {
-            let contexts = || self.machines.iter().filter_map(Machine::context);
-            let replicas = |shard| contexts().filter_map(move |context| context.shards.get(shard));
-            let seals = |shard| replicas(shard).any(|replica| replica.machine_version() >= SEALING_MACHINE);
-            contexts().filter_map(|context| context.meta.map()).any(|map| map.shards().into_iter().all(seals))
-        };
-        while self.settings.ids_bytes_max.is_some() && !is_upgraded() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+    /// All nodes run the same release, so no shard may ever serve under older rules.
+    pub(crate) fn check_machine_versions(&self) {
+        for shard in self.machines.iter().filter_map(Machine::context).flat_map(|context| context.shards.all()) {
+            if shard.has_begun() && shard.machine_version() != MACHINE_VERSION {
+                self.violated(format!("shard {} serves at machine version {}", shard.id(), shard.machine_version()));
+            }
         }
     }
 

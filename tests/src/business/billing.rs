@@ -1,0 +1,191 @@
+//! Sign-ups, usage, restated totals, late usage, closes and voids, and the amounts that they must add up to.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use reckoner_client::batch::gather::BatchSettings;
+use reckoner_client::client::Client;
+use reckoner_client::intake::totals::TotalList;
+use reckoner_client::proto::{BillSummary, CreateCustomerRequest, VoidRequest};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::machine::command::Verdict;
+use reckoner_shard::usage::record::UsageRecord;
+use tokio::time::sleep;
+
+use super::terms::{CATALOGUE, ENTERPRISE, NUMBER_PREFIX, PRICE_DAY, Terms};
+use crate::imported_customers::{close_all, insist, push};
+use crate::marketplace::close;
+use crate::oracle::thousandths;
+use crate::producers::draw_row;
+use crate::world::World;
+
+pub struct BillingClerk {
+    client: Client,
+    random: SmallRng,
+    /// Each customer's monthly fee.
+    fees: BTreeMap<AccountId, i128>,
+    /// The sum of each customer's bills for each cycle, in thousandths.
+    expected: BTreeMap<(AccountId, CycleId), i128>,
+}
+
+impl BillingClerk {
+    pub fn new(client: Client, random: SmallRng) -> BillingClerk {
+        let fees = [(AccountId::new(ENTERPRISE).expect("a name"), 0)].into();
+        BillingClerk { client, random, fees, expected: BTreeMap::new() }
+    }
+
+    /// Other parts of the simulation have customers in a cycle that `is_shared`, so it gets no bill run.
+    pub async fn live_through(&mut self, terms: &Terms, before: Option<&Terms>, is_shared: bool) -> turmoil::Result {
+        // The bill run corrects the cycle before for this late usage.
+        let mut records = Vec::new();
+        if let Some(before) = before {
+            for customer in Vec::from_iter(self.fees.keys().cloned()) {
+                records.push(self.calls(&customer, before, 28)?);
+            }
+        }
+        let (enterprise, newcomer) = (ENTERPRISE.parse()?, self.sign_up(terms).await?);
+        for (customer, fee) in self.fees.clone() {
+            self.expect(&customer, terms, fee);
+            records.extend([self.calls(&customer, terms, PRICE_DAY - 1)?, self.calls(&customer, terms, PRICE_DAY)?]);
+        }
+        self.expect(&enterprise, terms, -terms.credit);
+        try_join_all(records.iter().map(|record| push(&self.client, record))).await?;
+        self.restate(&newcomer, terms).await?;
+
+        while !is_shared && close_all(&self.client, terms.cycle).await != Ok(true) {
+            sleep(Duration::from_millis(100)).await;
+        }
+        try_join_all(self.fees.keys().map(|customer| close(&self.client, customer, terms.cycle))).await?;
+        if self.random.random_bool(0.5) {
+            self.void(&enterprise, terms.cycle).await?;
+        }
+        Ok(())
+    }
+
+    fn expect(&mut self, customer: &AccountId, terms: &Terms, net: i128) {
+        *self.expected.entry((customer.clone(), terms.cycle)).or_default() += terms.gross(net);
+    }
+
+    async fn sign_up(&mut self, terms: &Terms) -> turmoil::Result<AccountId> {
+        let request = CreateCustomerRequest {
+            customer: terms.name("subscriber"),
+            catalogue: CATALOGUE.to_owned(),
+            plan: terms.name("plan"),
+            since: terms.day(1).date().to_string(),
+            close: "manual".to_owned(),
+            ..CreateCustomerRequest::default()
+        };
+        insist(async || self.client.create_customer(request.clone()).await).await?;
+        self.fees.insert(request.customer.parse()?, terms.fee);
+        Ok(request.customer.parse()?)
+    }
+
+    /// A record with a random quantity.
+    fn record(
+        &mut self,
+        account: AccountId,
+        usage_type: &str,
+        start: Timestamp,
+    ) -> turmoil::Result<(UsageRecord, i128)> {
+        let (units, template): (i128, _) = (self.random.random_range(10..100), draw_row(&mut self.random).0);
+        let (id, quantity) = (format!("{account}/{start}"), units.to_string().parse()?);
+        let (service, usage_type) = ("api".into(), usage_type.into());
+        Ok((
+            UsageRecord {
+                id,
+                account,
+                service,
+                usage_type,
+                quantity,
+                start,
+                end: None,
+                region: String::new(),
+                operation: String::new(),
+                ..template
+            },
+            units,
+        ))
+    }
+
+    /// The enterprise's calls come from the account that it added in the cycle.
+    fn calls(&mut self, customer: &AccountId, terms: &Terms, day: i64) -> turmoil::Result<UsageRecord> {
+        let account = if customer.as_str() == ENTERPRISE { terms.name("team").parse()? } else { customer.clone() };
+        let (record, units) = self.record(account, "calls", terms.day(day))?;
+        self.expect(customer, terms, units * terms.call_rate(day));
+        Ok(record)
+    }
+
+    /// States the month's storage twice. Only the second total counts.
+    async fn restate(&mut self, customer: &AccountId, terms: &Terms) -> turmoil::Result {
+        let (producer, mut total) = ("storage-export".parse()?, 0);
+        for as_of in [terms.day(10), terms.day(20)] {
+            let (mut list, (record, units)) =
+                (TotalList::default(), self.record(customer.clone(), "storage", terms.day(1))?);
+            list.add(record).map_err(|refusal| refusal.detail)?;
+            let send = async || list.send(&self.client, Clone::clone(&producer), as_of, BatchSettings::default()).await;
+            while let Verdict::Refused(refusal) = insist(&send).await?.0.remove(0) {
+                if !refusal.reason.heals() {
+                    return Err(refusal.detail.into());
+                }
+                sleep(Duration::from_millis(100)).await;
+            }
+            total = units;
+        }
+        self.expect(customer, terms, total * terms.storage_rate);
+        Ok(())
+    }
+
+    /// The bill is credited and issued again, which changes no total.
+    async fn void(&self, customer: &AccountId, cycle: CycleId) -> turmoil::Result {
+        let bills = insist(async || self.client.list_bills(customer, None, Some(cycle)).await).await?;
+        let (number, reason) =
+            (bills.first().ok_or("there is no bill to void")?.number.clone(), "wrong address".into());
+        let request =
+            VoidRequest { customer: customer.to_string(), number, reason, confirm: true, ..Default::default() };
+        while insist(async || self.client.void(request.clone()).await).await?.state != "issued" {}
+        match insist(async || self.client.list_bills(customer, None, Some(cycle)).await).await?.len() {
+            3 => Ok(()),
+            count => Err(format!("after one void, {customer} has {count} bills for {cycle}").into()),
+        }
+    }
+
+    /// Corrections and the next close may still be running, so the check is repeated.
+    pub async fn check_bills(&self, world: &World) -> turmoil::Result {
+        let mut verdict = Ok(());
+        world
+            .comes_to(async || {
+                verdict = self.compare().await;
+                verdict.is_ok()
+            })
+            .await;
+        world.shared.lock().run.checked += self.expected.len() as u64;
+        verdict
+    }
+
+    async fn compare(&self) -> turmoil::Result {
+        let mut bills: Vec<BillSummary> = Vec::new();
+        for customer in self.fees.keys() {
+            bills.extend(self.client.list_bills(customer, None, None).await?);
+        }
+        for ((customer, cycle), expected) in &self.expected {
+            let of_cycle =
+                bills.iter().filter(|bill| bill.customer == customer.as_str() && bill.cycle == cycle.to_string());
+            let billed: i128 = of_cycle.map(|bill| thousandths(&bill.payable)).sum::<Result<_, _>>()?;
+            if billed != *expected {
+                return Err(format!("{customer} is billed {billed} thousandths for {cycle}, not {expected}").into());
+            }
+        }
+        let numbered = bills.iter().filter(|bill| bill.payable != "0.00");
+        let mut numbers =
+            Vec::from_iter(numbered.map(|bill| bill.invoice_number.strip_prefix(NUMBER_PREFIX)?.parse().ok()));
+        numbers.sort_unstable();
+        if !numbers.iter().copied().eq((1..=numbers.len()).map(Some)) {
+            return Err(format!("the invoice numbers have a gap or a repeat: {numbers:?}").into());
+        }
+        Ok(())
+    }
+}

@@ -95,7 +95,7 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
     let asked = RosterQuery { roots: document.not_for.clone(), details: true, ..RosterQuery::default() };
     let parts = roster::all(context, &asked, |_| Freshness::Linearizable).await?;
     let rows = parts.into_iter().flat_map(|part| part.rows);
-    let of_list = rows.filter(|row| row.catalogue.as_ref().is_some_and(|own| own.name == document.name.as_str()));
+    let of_list = rows.filter(|row| row.catalogue.as_ref().is_some_and(|list| list.name == document.name.as_str()));
     let customers: BTreeSet<AccountId> = of_list.map(|row| row.root).collect();
     let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
     let problem = |root: &AccountId| {

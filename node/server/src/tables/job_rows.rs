@@ -21,7 +21,7 @@ pub struct DocumentRow {
     pub position: u32,
 }
 
-/// What a step does.
+/// The kind of a job step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum StepKind {
@@ -68,7 +68,7 @@ pub struct StepRow {
     pub document: u32,
     #[prost(enumeration = "StepState", tag = "5")]
     pub state: i32,
-    /// What came of it.
+    /// The result of the step.
     #[prost(string, tag = "6")]
     pub detail: String,
     /// The refusal's number in the domain; 0 for none.

@@ -46,3 +46,8 @@ fn simultaneous_changes_are_kept_and_previews_match() {
 fn prices_change_on_their_dates() {
     run("test_dated_prices");
 }
+
+#[test]
+fn later_actions_leave_invoices_intact() {
+    run("test_open_items");
+}

@@ -80,6 +80,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
         drawn_later: BTreeMap::new(),
         year_terms: &[],
         drawn: BTreeMap::new(),
+        credited: Default::default(),
         interim: false,
         until: Timestamp::END,
         without_history: false,

@@ -48,7 +48,8 @@ pub const FORMAT: u32 = FORMATS.newest;
 
 /// The kind of a bill, the time up to which fees and gauges count for it, and the machine version that rated it. One
 /// file can have bills of several versions: an interim bill, the close and a refund may each follow an upgrade.
-type RunTerms = (Kind, Timestamp, u32);
+/// The last number is the version that applied its credit notes.
+type RunTerms = (Kind, Timestamp, u32, u32);
 
 /// Bills of a hierarchy's cycle with all that they are made of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -244,15 +245,15 @@ impl Bundle {
     /// The bills that the counters make at once under given documents, by payer.
     pub fn fold(&self, documents: Documents<'_>) -> Result<Vec<BillBody>, Error> {
         let machine = self.latest(&self.bodies()?).map_or(MACHINE_VERSION, |(_, body)| body.machine);
-        self.bills(documents, &[], (Kind::Correction, Timestamp(i64::MAX), machine))
+        self.bills(documents, (&[], &[]), (Kind::Correction, Timestamp(i64::MAX), machine, machine))
     }
 
-    /// The bills that the counters make beside earlier ones of the cycle.
+    /// The bills that the counters make beside earlier ones of the cycle, in place of some `voided` documents.
     fn bills(
         &self,
         documents: Documents<'_>,
-        earlier: &[BillBody],
-        (kind, until, machine): RunTerms,
+        (earlier, voided): (&[BillBody], &[BillBody]),
+        (kind, until, machine, credit_rules): RunTerms,
     ) -> Result<Vec<BillBody>, Error> {
         let catalogue = Catalogue::read(documents.catalogue).map_err(|problems| said("catalogue", &problems))?;
         // A clause may name what a later catalogue has dropped; it then finds nothing, as in the cluster.
@@ -276,6 +277,7 @@ impl Bundle {
             hierarchy: Arc::new(Hierarchy::create(documents.hierarchy)),
             cycle: self.cycle,
             machine,
+            credit_rules: Some(credit_rules),
             version: CatalogueVersion {
                 version: 0,
                 hash: catalogue.hash,
@@ -294,7 +296,7 @@ impl Bundle {
             least: None,
             run: None,
         };
-        source.bills(earlier).map_err(|error| Error::invalid(error.to_string()))
+        source.bills_replacing(earlier, voided).map_err(|error| Error::invalid(error.to_string()))
     }
 
     /// The bodies of its bills; an error if one was issued under rules that this program does not have.

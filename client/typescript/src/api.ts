@@ -455,6 +455,11 @@ export interface SubscriptionReply {
   phases: Array<SubscriptionPhase>;
   /** Warnings about effects that you might not intend. */
   warnings: Array<string>;
+  /**
+   * Decimal amount that the change adds to the charges for usage that is already counted, for example because an
+   * allowance shrinks. It is not part of `due`, and is absent if the change adds nothing.
+   */
+  usage_due?: Decimal;
 }
 
 /** The phases of all of a customer's subscriptions, according to the newest contract version. */
@@ -604,13 +609,15 @@ export interface AllowanceRow {
   unit: string;
   /** Decimal total amount granted. */
   granted: Decimal;
-  /**
-   * Decimal amount that remains after the estimated usage. Absent for free units that are not a single pool per
-   * payer and month, and for a prepayment that was partly or fully refunded.
-   */
+  /** Decimal amount that is left now. Absent for free units that are not a single pool per payer and month. */
   left?: Decimal;
   /** The subscription that grants the allowance. Set only if `kind` is `allowance`. */
   subscription: string;
+  /**
+   * For a credit or a prepayment, the decimal amount that would be left if the cycle closed without further
+   * usage. It includes renewals and minimums that are not due yet.
+   */
+  left_at_close?: string;
 }
 
 /** A customer's remaining allowances, free units, credits and prepayments. */
@@ -2377,7 +2384,10 @@ export class Api {
     amount?: Quantity;
     /** The description on the bill. Defaults to `id`. */
     text?: string;
-    /** The first billing cycle, such as `2026-09`. Defaults to the current cycle. */
+    /**
+     * The first billing cycle, such as `2026-09`. Defaults to the current cycle. With `first_charge`, the coupon
+     * starts in the cycle of the first paid day, so that a trial does not use it up.
+     */
     effective?: string;
     /** The number of billing cycles that the coupon lasts. Defaults to 1. */
     months?: number;

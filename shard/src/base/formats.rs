@@ -9,13 +9,13 @@ use std::fmt;
 /// a stored log, cycle or bill can name it. The tests replay a golden log of each.
 ///
 /// Version 2 limits a refund by the gross amounts that later bills have paid back
-/// (`billing/adjustments/refund/charges.rs`), moves record ids to disk instead of dropping them
+/// (`billing/v2/charges.rs`), moves record ids to disk instead of dropping them
 /// (`machine/metering/sealing.rs`), and closes plain customers on any terms with the general fold
 /// (`machine/plain/plain_fold.rs`).
 ///
 /// Version 3 accepts dated prices in closed cycles and before scheduled versions (`machine/customers/catalogues.rs`),
 /// has conditional changes (`machine/customers/etags.rs`), and restricts marketplace usage
-/// (`machine/metering/seller_limits.rs`).
+/// (`machine/metering/seller_limits.rs`). It limits credits by the open amount of each charge (`billing/open_items`).
 pub const MACHINE_VERSION: u32 = 3;
 
 /// The machine version of release 0.2.0.

@@ -109,6 +109,7 @@ impl Case {
             own_shortfalls: true,
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
+            credited: Default::default(),
         };
         fold(&input).unwrap()
     }

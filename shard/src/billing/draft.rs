@@ -512,13 +512,7 @@ impl<'a> Terms<'a> {
         drafts: &mut [Draft<'_>],
     ) -> Result<Vec<Money>, FoldError> {
         let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
-        let parts: Vec<Money> = self.divided(amount, &nets).into_iter().map(Money).collect();
-        for ((draft, item), part) in indexes.iter().zip(&parts).filter(|(_, part)| !part.is_zero()) {
-            let draft = &mut drafts[*draft];
-            let base = draft.net[*item];
-            draft.add(*item, derived(clause, DerivedLine { base, drawn, amount: -*part, ..DerivedLine::default() }))?;
-        }
-        Ok(parts)
+        take_parts(clause, drawn, self.divided(amount, &nets), indexes, drafts)
     }
 
     /// What the clauses before this one took off an item in its stage.
@@ -575,4 +569,21 @@ impl<'a> Terms<'a> {
         let payer = known.or_else(|| hierarchy.payer_of(&hierarchy.root, self.cycle));
         payer.or(hierarchy.payers().first()).unwrap_or(&hierarchy.root)
     }
+}
+
+/// Takes the given parts off some items, and returns them.
+pub(super) fn take_parts(
+    clause: &Clause,
+    drawn: bool,
+    parts: Vec<i128>,
+    indexes: &[ItemIndex],
+    drafts: &mut [Draft<'_>],
+) -> Result<Vec<Money>, FoldError> {
+    let parts: Vec<Money> = parts.into_iter().map(Money).collect();
+    for ((draft, item), part) in indexes.iter().zip(&parts).filter(|(_, part)| !part.is_zero()) {
+        let draft = &mut drafts[*draft];
+        let base = draft.net[*item];
+        draft.add(*item, derived(clause, DerivedLine { base, drawn, amount: -*part, ..DerivedLine::default() }))?;
+    }
+    Ok(parts)
 }

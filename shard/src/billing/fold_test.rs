@@ -349,6 +349,7 @@ fn strangers_have_no_bill() {
         own_shortfalls: true,
         settled: BTreeMap::new(),
         drawn: BTreeMap::new(),
+        credited: Default::default(),
     };
     assert_eq!(fold(&input), Err(FoldError::UnknownAccount(AccountId::new("z").unwrap())));
 }

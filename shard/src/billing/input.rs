@@ -9,6 +9,7 @@ use crate::base::money::Money;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
+use crate::contract::invoiced::SettledAmounts;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::usage::observation::Entry;
@@ -40,6 +41,8 @@ pub struct FoldInput<'a> {
     pub year_terms: &'a [YearTerms],
     /// What earlier bills of the cycle drew of them.
     pub drawn: BTreeMap<BalanceKey, Money>,
+    /// The amounts that credit notes of the cycle have returned. Credits and prepayments do not pay them again.
+    pub credited: SettledAmounts,
     /// The bill is made while the cycle still counts: minima and shortfalls wait for the one that closes it (BILLING.md
     /// decision 16). An estimate is not such a bill.
     pub interim: bool,

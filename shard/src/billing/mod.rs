@@ -9,12 +9,14 @@ pub(crate) mod body;
 mod clauses;
 pub(crate) mod fold_memory;
 pub(crate) mod invoicing;
+pub(crate) mod open_items;
 pub(crate) mod plans;
 pub(crate) mod prepared;
 mod rating;
 mod spare;
 mod usage_lines;
 pub(crate) mod v1;
+mod v2;
 
 pub use adjustments::{paid_terms, refund, return_stage, returned};
 pub use annual::{year_ladders, year_terms, year_to_date};

@@ -40,6 +40,7 @@ pub fn of_group(input: &FoldInput<'_>, own: &ProForma) -> Result<Option<BillBody
         balances: Default::default(),
         settled: Default::default(),
         drawn: Default::default(),
+        credited: Default::default(),
         drawn_later: Default::default(),
         year_terms: &[],
         ..*input

@@ -13,6 +13,7 @@ use crate::base::money::Money;
 use crate::base::packed::in_one_piece;
 use crate::base::time::{CycleId, Period};
 use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::attribute::prorata;
 use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
 use crate::billing::sales::is_proceeds;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -118,12 +119,7 @@ impl RevenueSums {
         }
         self.add(key, "", [rest, 0]);
 
-        // A credit note for an unused prepayment takes back no revenue.
-        for item in body.items.iter().filter(|_| body.refund.is_some() && !body.is_void()) {
-            let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
-            let amount = body.balances.iter().find(|own| own.key == unused).map_or(0, |own| own.change.0);
-            self.add(key, &item.series.service, [converted(amount), 0]);
-        }
+        self.add_prepayments(body, &converted);
 
         // A fee's discounts and the tax in its price are spread like the fee.
         let mut periods: BTreeMap<Option<u32>, FeeTime> = BTreeMap::new();
@@ -140,6 +136,53 @@ impl RevenueSums {
             };
             if let Some(period) = period.filter(|_| !has_seller(service_of(line))) {
                 self.spread(body.currency, service_of(line), converted(line.amount.0), period);
+            }
+        }
+    }
+
+    /// Counts prepayments at their purchase value, as the journal does. Lines have face amounts, which include any
+    /// tax in the price. A credit note for an unused prepayment takes back no revenue.
+    fn add_prepayments(&mut self, body: &BillBody, converted: &dyn Fn(i128) -> i128) {
+        let key = (body.currency, body.cycle);
+        let value = |kind, clause: &str| {
+            let postings = body.balances.iter().filter(|posting| posting.key.kind == kind);
+            let of_clause = postings.filter(|posting| {
+                posting.key.valued().is_some_and(|(id, currency)| id == clause && currency == body.currency)
+            });
+            of_clause.map(|posting| posting.change.0).reduce(|sum, change| sum + change)
+        };
+        if body.refund.is_some() && body.rated_lines().is_empty() {
+            for item in &body.items {
+                let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
+                let face =
+                    body.balances.iter().find(|posting| posting.key == unused).map_or(0, |posting| posting.change.0);
+                let amount = value(BalanceKind::Liability, item.sku.as_str()).map_or(face, |change| -change);
+                self.add(key, &item.series.service, [amount, 0]);
+            }
+            return;
+        }
+
+        let liabilities = body.balances.iter().filter(|posting| posting.key.kind == BalanceKind::Liability);
+        if liabilities
+            .clone()
+            .any(|posting| posting.key.valued().is_some_and(|(_, currency)| currency != body.currency))
+        {
+            return;
+        }
+        for (posting, (id, _)) in liabilities.filter_map(|posting| Some((posting, posting.key.valued()?))) {
+            let sold = value(BalanceKind::LotValue, &id).unwrap_or_default();
+            for (kind, value) in [(LineKind::Fee, sold), (LineKind::Prepaid, posting.change.0 - sold)] {
+                let is_of_clause = |line: &&Line| {
+                    line.kind() == kind
+                        && matches!(&line.source, Source::Clause { clause, .. } if clause.as_str() == id)
+                };
+                let lines = Vec::from_iter(body.lines.iter().filter(is_of_clause));
+                let difference = converted(lines.iter().map(|line| line.amount.0).sum()) - value;
+                for (line, part) in
+                    lines.iter().zip(prorata(difference, &Vec::from_iter(lines.iter().map(|line| line.amount.0.abs()))))
+                {
+                    self.add(key, body.item(line).map_or("", |item| &item.series.service), [part, 0]);
+                }
             }
         }
     }

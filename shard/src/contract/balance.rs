@@ -385,6 +385,17 @@ impl BalanceKey {
         }
     }
 
+    /// The balance of the credit notes for this payment alone. It replaces [`BalanceKey::refunded`] from machine
+    /// version 3 on.
+    pub(crate) fn credited(&self) -> BalanceKey {
+        BalanceKey { kind: BalanceKind::Refunded, of: format!("{}{}", self.of, self.beside()).into(), ..self.clone() }
+    }
+
+    /// Whether it counts the credit notes for several payments together.
+    pub(crate) fn is_shared_refund(&self) -> bool {
+        self.kind == BalanceKind::Refunded && *self.of == *"*"
+    }
+
     /// The balance of what had been used up of this prepayment's purchase when refunds paid it back.
     pub fn refunded_use(&self) -> BalanceKey {
         BalanceKey { kind: BalanceKind::RefundedUse, ..self.clone() }

@@ -151,6 +151,7 @@ impl Compiler<'_> {
             check_order(stages, &top.key("stages"), &mut self.problems);
         }
         let credit_order = self.credit_order(&top.key("credit_order"));
+        let invoiced = self.grant_history();
         if document.clauses.len() > CLAUSES_MAX {
             let message =
                 format!("the contract has {} clauses, but the limit is {CLAUSES_MAX}", document.clauses.len());
@@ -197,6 +198,7 @@ impl Compiler<'_> {
             starts: Some(document.starts.unwrap_or(document.effective)),
             stages: document.stages.clone(),
             credit_order,
+            invoiced,
             clauses,
             subscriptions: self.subscriptions().into_iter().collect::<Option<_>>()?,
             agreements,

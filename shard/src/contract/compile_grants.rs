@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::compile::{AMOUNT_MAX, Compiler};
 use super::document::ClauseDocument::{self, Credit, FixedDiscount, Percent, Prepayment};
 use super::document_clause::PrepaymentDocument;
+use super::invoiced::GrantHistory;
 use super::prepayment::AutoTopUp;
 use crate::base::money::Money;
 use crate::base::problem::DocumentPath;
@@ -45,6 +46,11 @@ impl Compiler<'_> {
                 );
             }
         }
+    }
+
+    pub(super) fn grant_history(&mut self) -> GrantHistory {
+        let path = |position| DocumentPath::top().key("grants").key("invoiced").index(position);
+        GrantHistory::compile(&self.document.grants, |position, field, text| self.amount(text, field, &path(position)))
     }
 
     /// The amount of a prepayment together with its top-ups.

@@ -43,6 +43,15 @@ pub enum Benefit {
 }
 
 impl GrantRequest {
+    /// Whether the grant records what was invoiced before it.
+    #[doc(hidden)]
+    pub fn needs_invoices(&self) -> bool {
+        matches!(
+            self,
+            GrantRequest::TopUp { .. } | GrantRequest::Clause(ClauseGrant { benefit: Benefit::PercentOff(_), .. })
+        )
+    }
+
     /// Changes the document, and returns the id of the clause concerned. `clauses` are all of the customer's clauses
     /// before the change, and `current` is the current cycle.
     pub(crate) fn add_to(

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::id::AccountId;
 use crate::base::time::CycleId;
 
 /// The credits, coupons and top-ups that were added by calls such as `customers credit`. A new contract version keeps
@@ -17,11 +18,14 @@ pub struct GrantsDocument {
     /// Amounts that were added to prepayments, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub top_ups: Vec<TopUpDocument>,
+    /// The amounts that were already invoiced when a top-up or a percent coupon was granted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub invoiced: Vec<InvoicedDocument>,
 }
 
 impl GrantsDocument {
     pub fn is_empty(&self) -> bool {
-        self.clauses.is_empty() && self.top_ups.is_empty()
+        self.clauses.is_empty() && self.top_ups.is_empty() && self.invoiced.is_empty()
     }
 }
 
@@ -46,11 +50,52 @@ pub struct TopUpDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AutoTopUpDocument {
-    /// A top-up is bought when the balance, less the estimated charges, is below this amount. Must be above 0.
+    /// A top-up is bought when the balance is below this amount. Must be above 0.
     pub below: String,
     /// The amount of each top-up. Must be above 0.
     pub amount: String,
     /// The most automatic top-ups in one billing cycle, from 1 to 31. Default: 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
+}
+
+/// An amount that the bills of an open cycle had asked in money before a grant, without tax. Reckoner records it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct InvoicedDocument {
+    /// Id of the coupon or the prepayment.
+    pub clause: String,
+    /// Id of the top-up. The amount also applies to later top-ups that have no amounts of their own for the cycle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub top_up: Option<String>,
+    /// The billing cycle of the bills.
+    pub cycle: CycleId,
+    /// The payer of the bills.
+    pub payer: AccountId,
+    /// The service that was invoiced.
+    pub service: String,
+    /// The fee that was invoiced. Without it, the amount is for all other charges of the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fee: Option<InvoicedFee>,
+    /// The invoiced amount, in the catalogue's currency.
+    pub amount: String,
+    /// The part of `amount` that credit notes had returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credited: Option<String>,
+}
+
+/// One period of one subscription's fee.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct InvoicedFee {
+    /// Id of the fee.
+    pub id: String,
+    /// Id of the subscription, as on the bill.
+    pub subscription: String,
+    /// The first day of the period.
+    pub from: String,
 }

@@ -1,8 +1,6 @@
 //! What is valid and may not be meant, told with what a bill would say. Only `validate` shows hints: whoever means it
 //! so is not told again by every other command.
 
-use std::cmp::Ordering;
-
 use super::document::ContractDocument;
 use super::document_clause::FeeBase;
 use super::document_scope::TierModel;
@@ -12,12 +10,11 @@ use super::tax::TaxRate;
 use super::terms::{Clause, Contract, Mechanism};
 use crate::base::id::Currency;
 use crate::base::money::{Money, Quantity, Rate};
-use crate::base::problem::{DocumentPath, Problem, Problems};
+use crate::base::problem::{DocumentPath, Problem, Problems, Severity};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::{Catalogue, DiscountSize, Plan, Price, Sku};
 use crate::pricing::document::CatalogueDocument;
 use crate::pricing::document_fee::FeePeriod;
-use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::document_price::{Model, TierBound};
 use crate::pricing::order::Stage;
 use crate::pricing::rate::Ladder;
@@ -65,7 +62,12 @@ pub fn of_contract(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Pr
             hints.seats(subscription, &DocumentPath::top().key("subscriptions").index(index));
         }
     }
-    hints.problems.into_vec()
+    let rejected = super::rising_tiers::check(document, catalogue).into_iter().map(|problem| Problem {
+        message: format!("a cluster rejects this contract: {}", problem.message),
+        severity: Severity::Hint,
+        ..problem
+    });
+    hints.problems.into_vec().into_iter().chain(rejected).collect()
 }
 
 struct Hints<'c> {
@@ -161,7 +163,6 @@ impl<'c> Hints<'c> {
             );
             self.problems.hint(&path.key("exclude"), message, "narrow `exclude`, or remove the clause");
         }
-        self.annual_volume(clause, &skus, path);
         match &clause.mechanism {
             Mechanism::Percent(_) if is_listed && skus.iter().all(|sku| self.is_free(sku)) => {
                 let message = format!(
@@ -181,31 +182,6 @@ impl<'c> Hints<'c> {
             Mechanism::Volume(own) => self.bands(clause, &own.bands, path),
             Mechanism::Tax(own) => own.rates.iter().for_each(|rate| self.tax(rate, &path.key("rates"))),
             _ => (),
-        }
-    }
-
-    /// An annual volume price reprices earlier months, but not under the clauses that those months had.
-    fn annual_volume(&mut self, clause: &Clause, skus: &[&Sku], path: &DocumentPath) {
-        let prices = skus.iter().map(|sku| self.catalogue.price(sku.price));
-        let mut prices =
-            prices.filter(|own| own.period == PoolPeriod::ContractYear && own.ladder.model == Model::Volume);
-        let has_step =
-            |price: &Price, order| price.ladder.tiers.windows(2).any(|own| own[1].rate.cmp(&own[0].rate) == order);
-        let (price, effect) = match &clause.mechanism {
-            Mechanism::Minimum(_) => (
-                prices.find(|own| has_step(own, Ordering::Less)),
-                "its rebate for earlier months can take a bill below the minimum",
-            ),
-            Mechanism::PrivateRate(_) | Mechanism::TieredRate(_) => (
-                prices.find(|own| has_step(own, Ordering::Greater)),
-                "its charge for earlier months uses list rates instead of the private rate",
-            ),
-            _ => return,
-        };
-        if let Some(price) = price {
-            let message = format!("clause {} covers the annual volume price {}, and {effect}", clause.id, price.id);
-            let help = "give the price `model: graduated`, or leave its SKUs out of the clause's `scope`";
-            self.problems.hint(path, message, help);
         }
     }
 

@@ -29,15 +29,12 @@ fn hints_of(mut contract: Value, model: &str, period: &str, rate: &str) -> Vec<S
 fn a_clause_gets_a_hint_only_where_repricing_earlier_months_bypasses_it() {
     let minimum = json!({"id": "floor", "mechanism": "minimum", "amount": "80"});
     let private_rate = json!({"id": "deal", "mechanism": "private_rate", "scope": {"service": "api"}, "rate": "0.4"});
-    for (clause, harmful, harmless, effect) in
-        [(minimum, "0.5", "2", "below the minimum"), (private_rate, "2", "0.5", "uses list rates")]
-    {
-        let found = hints(&clause, "volume", "contract_year", harmful);
-        assert!(found.len() == 1 && found[0].contains(effect), "{found:?}");
-        assert_eq!(hints(&clause, "volume", "contract_year", harmless), [""; 0]);
-        assert_eq!(hints(&clause, "graduated", "contract_year", harmful), [""; 0]);
-        assert_eq!(hints(&clause, "volume", "cycle", harmful), [""; 0]);
-    }
+    let found = hints(&minimum, "volume", "contract_year", "2");
+    assert!(found.len() == 1 && found[0].contains("on top of the true-ups"), "{found:?}");
+    assert_eq!(hints(&minimum, "volume", "contract_year", "0.5"), [""; 0]);
+    assert_eq!(hints(&minimum, "graduated", "contract_year", "2"), [""; 0]);
+    assert_eq!(hints(&minimum, "volume", "cycle", "2"), [""; 0]);
+    assert_eq!(hints(&private_rate, "volume", "contract_year", "2"), [""; 0]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::document::{ClauseDocument, ContractDocument};
+use super::grants::InvoicedDocument;
 use crate::base::refusal::{Reason, Refusal};
 
 impl ContractDocument {
@@ -37,6 +38,12 @@ impl ContractDocument {
 
         let listed: BTreeSet<String> = self.grants.top_ups.iter().map(|own| own.id.clone()).collect();
         self.grants.top_ups.extend(previous.grants.top_ups.iter().filter(|own| !listed.contains(&own.id)).cloned());
+
+        let grant = |entry: &InvoicedDocument| (entry.clause.clone(), entry.top_up.clone());
+        let listed = BTreeSet::from_iter(self.grants.invoiced.iter().map(grant));
+        self.grants
+            .invoiced
+            .extend(previous.grants.invoiced.iter().filter(|entry| !listed.contains(&grant(entry))).cloned());
         Ok(())
     }
 

@@ -27,11 +27,14 @@ pub mod grants;
 pub mod hints;
 mod ineffective;
 mod inheritance;
+pub mod invoiced;
 mod known_names;
 pub mod percent;
 pub mod prepayment;
 pub mod private_rate;
 pub mod pro_forma;
+#[doc(hidden)]
+pub mod rising_tiers;
 pub mod scope;
 pub mod shared;
 mod shares;

@@ -99,6 +99,7 @@ impl Compiler<'_> {
                 starts: None,
                 stages: Some(STAGES.to_vec()),
                 credit_order: Vec::new(),
+                invoiced: Default::default(),
                 clauses,
                 subscriptions: Vec::new(),
                 agreements: super::agreement::Agreements::of(&self.document.agreements),

@@ -51,6 +51,7 @@ pub struct Contract {
     /// In file order.
     pub subscriptions: Vec<Subscription>,
     pub agreements: Agreements,
+    pub invoiced: super::invoiced::GrantHistory,
     /// Billing groups with bills of their own beside the real ones, in file order.
     pub pro_forma: Vec<ProForma>,
     /// blake3 of the document's canonical form.

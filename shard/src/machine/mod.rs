@@ -38,3 +38,6 @@ pub mod totals;
 
 #[cfg(test)]
 mod halted_test;
+
+#[doc(hidden)]
+pub use invoicing::wallets;

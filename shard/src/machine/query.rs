@@ -504,6 +504,7 @@ impl View {
             hierarchy: row.hierarchy.clone(),
             cycle,
             machine: fixed.map_or(self.machine, |fixed| fixed.machine),
+            credit_rules: run.and_then(|run| run.credit_rules),
             version,
             catalogue,
             contract: compiled.map(|contract| FoldContract { version: number, hash, contract }),

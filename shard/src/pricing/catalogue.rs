@@ -204,6 +204,7 @@ pub struct Allowance {
     pub period: FeePeriod,
     pub per_seat: bool,
     pub is_prorated: bool,
+    pub keep_included: bool,
     /// Further periods in which the units can be used.
     pub carry_over: u32,
     pub shared: bool,

@@ -301,6 +301,7 @@ impl Compiler<'_> {
             period: own.period,
             per_seat: own.per_seat,
             is_prorated: own.prorate != Prorate::None && own.period != FeePeriod::Once,
+            keep_included: own.keep_included,
             carry_over: own.carry_over.min(PLAN_PERIODS_MAX),
             shared: own.shared,
         })

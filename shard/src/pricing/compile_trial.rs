@@ -79,6 +79,7 @@ impl Compiler<'_> {
                 period: FeePeriod::Once,
                 per_seat: own.per_seat,
                 prorate: Prorate::Days,
+                keep_included: false,
                 carry_over: 0,
                 shared: false,
             };

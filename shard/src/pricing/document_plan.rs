@@ -160,6 +160,10 @@ pub struct AllowanceDocument {
     /// prorate by whole days. With `none`, the full allowance is granted. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
+    /// If true, usage that was included stays included when the subscription changes or ends later in the period. The
+    /// allowance is still prorated if the change lowers the period's fees. Default: false.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub keep_included: bool,
     /// The number of further periods in which an allowance's unused units remain available, from 0 to 120. For example,
     /// with `1` on a monthly allowance, September's unused units can still be used in October. The units that expire
     /// first are used first. Default: 0.

@@ -19,6 +19,7 @@ use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_not
 use reckoner_shard::machine::command::{
     BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Effect, Outcome, UsageNotes, Verdict,
 };
+use reckoner_shard::machine::history::HistoryPage;
 use reckoner_shard::machine::state::{Blobs, MACHINE_VERSION, State};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -53,6 +54,8 @@ pub struct Machine {
     pub stamp: Timestamp,
     /// Every id that has moved to disk. Each batch is told of all, which the reference model can predict exactly.
     sealed: IdFindings,
+    /// The pages and archives that a node would keep on disk.
+    pub contents: BTreeMap<Hash, Vec<u8>>,
     generation: u32,
     version: u64,
 }
@@ -64,12 +67,17 @@ impl Machine {
 
     /// A machine that keeps at most so many bytes of ids.
     pub fn with_ids(stamp: Timestamp, ids_bytes_max: u64) -> Machine {
-        let (store, log, sealed) = Default::default();
+        Machine::under(MACHINE_VERSION, stamp, ids_bytes_max)
+    }
+
+    /// The same at a given machine version.
+    pub fn under(version: u32, stamp: Timestamp, ids_bytes_max: u64) -> Machine {
+        let (store, log, sealed, contents) = Default::default();
         let mut machine =
-            Machine { state: State::new(ShardId(1)), store, log, stamp, sealed, generation: 1, version: 0 };
+            Machine { state: State::new(ShardId(1)), store, log, stamp, sealed, contents, generation: 1, version: 0 };
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
         machine.done(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
-        machine.done(Command::UpgradeStateMachine { version: MACHINE_VERSION });
+        machine.done(Command::UpgradeStateMachine { version });
         machine
     }
 
@@ -82,6 +90,8 @@ impl Machine {
                 self.sealed.found.extend(run_entries(bytes).expect("a run is read").iter().map(decode_entry));
                 self.sealed.found.sort_by_key(|entry| entry.key);
                 self.sealed.searched = self.state.id_runs().newest;
+            } else if let Effect::ContentMade { hash, bytes, .. } = effect {
+                self.contents.insert(*hash, bytes.clone());
             }
         }
         decode_outcome(&applied.outcome).expect("an outcome that the machine wrote")
@@ -104,6 +114,35 @@ impl Machine {
         }
     }
 
+    /// Archives all cycles of a customer that can leave memory.
+    pub fn archive_cycles(&mut self, root: &AccountId) {
+        let slot = slot_of(root.as_str());
+        while let Some(cycle) = self.state.view_of(slot).cycles(root).expect("a customer").storable() {
+            assert_eq!(self.done(Command::StoreCycle { slot, cycle }), Done::Changed);
+        }
+    }
+
+    /// Brings a customer's archived cycles back into memory, from the newest to `first`.
+    pub fn recall_cycles(&mut self, root: &AccountId, first: CycleId) {
+        loop {
+            let view = self.state.view_of(slot_of(root.as_str()));
+            let cycles = view.cycles(root).expect("a customer");
+            if !cycles.is_stored(first) {
+                return;
+            }
+            let cycle = cycles.oldest_in_memory().previous();
+            let stored = view.pages_of(cycle).iter().rev().find_map(|id| {
+                let page = HistoryPage::read(&self.contents[&id.hash]).expect("a page that the machine wrote");
+                page.cycle_of(root, &self.store).expect("all catalogues are at hand")
+            });
+            self.done(Command::RecallCycle {
+                root: root.clone(),
+                cycle,
+                stored: stored.expect("a page has the cycle"),
+            });
+        }
+    }
+
     /// A batch of usage.
     pub fn usage(&mut self, batch: &[u8]) -> BatchVerdict {
         self.generation += 1;
@@ -117,8 +156,12 @@ impl Machine {
     /// Compiles a catalogue and brings it into use from its effective cycle on.
     pub fn activate(&mut self, document: &CatalogueDocument) {
         let catalogue = Catalogue::compile(document).unwrap_or_else(|problems| panic!("{problems:#?}"));
+        self.activate_compiled(Arc::new(catalogue));
+    }
+
+    pub fn activate_compiled(&mut self, catalogue: Arc<Catalogue>) {
         let (name, hash, effective) = (catalogue.name.clone(), catalogue.hash, catalogue.effective);
-        self.store.0.insert(hash, Arc::new(catalogue));
+        self.store.0.insert(hash, catalogue);
         self.version += 1;
         self.done(Command::ActivateCatalogue { name, version: self.version, hash, effective });
     }

@@ -284,6 +284,7 @@ fn input<'a>(
         without_history,
         own_shortfalls,
         settled,
+        credited: Default::default(),
     }
 }
 

@@ -36,13 +36,9 @@ impl Customer {
         Customer { catalogue, contract, journal: Journal::default() }
     }
 
-    /// From February on, all units of the year cost 0.50 once there are more than 100.
+    /// All units of the year cost 0.50 once there are more than 100.
     fn with_annual_tiers(clauses: &[Value]) -> Customer {
         let (mut acme, tiers) = (Customer::new(clauses), json!([{ "up_to": "100", "rate": "1" }, { "rate": "0.5" }]));
-
-        // A simulation records how annual tiers were paid only if it has an earlier bill.
-        acme.catalogue["prices"][0]["rate"] = json!("0");
-        acme.bill(1, 1);
 
         let pool = json!({ "split_by": ["payer"], "period": "contract_year" });
         acme.catalogue["prices"] = json!([{ "id": "units", "model": "volume", "pool": pool, "tiers": tiers }]);

@@ -30,7 +30,7 @@ use crate::billing_run::{BillingRun, InjectedBug};
 use crate::compare::{compare, key_of, series_of};
 use crate::journal::Journal;
 use crate::model::calendar::{Cycle, cycle_name, cycle_of, start_of};
-use crate::model::exact::{Exact, text};
+use crate::model::exact::text;
 use crate::model::homes::Progress;
 use crate::model::ledger::{self, Ledger, Root, SendMode, SentRecord};
 use crate::model::record::Row;
@@ -62,9 +62,8 @@ pub struct DifferentialTest {
     /// Issued bills and archives by root and cycle, as a node keeps them.
     pub(crate) issued: BTreeMap<(String, Cycle), Vec<BillBody>>,
     pub(crate) archives: BTreeMap<(String, Cycle), Vec<u8>>,
-    /// Refunds by the hash of their body, and what was paid back by payer and number of the bill.
+    /// Refunds by the hash of their body.
     pub(crate) refunds: BTreeMap<Hash, BillBody>,
-    pub(crate) refunded: BTreeMap<(String, u64), Exact>,
     /// The exported journal of each root.
     pub(crate) journals: BTreeMap<String, Journal>,
     /// Put in to see that it is found.
@@ -88,7 +87,7 @@ impl DifferentialTest {
         let machine = Machine::with_ids(Timestamp(stamp), ids as u64 * ID_BYTES);
         let ledger = Ledger::default();
         let (issued, archives) = (BTreeMap::new(), BTreeMap::new());
-        let (refunds, refunded, numbers, met) = Default::default();
+        let (refunds, numbers, met) = Default::default();
         DifferentialTest {
             machine,
             ledger,
@@ -96,7 +95,6 @@ impl DifferentialTest {
             issued,
             archives,
             refunds,
-            refunded,
             journals: BTreeMap::new(),
             bug: None,
             met,
@@ -231,6 +229,7 @@ impl DifferentialTest {
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         bodies.iter().for_each(|body| known.settle_exchange(cycle, body.payer.as_str()));
         self.check_paid(root, cycle, &bodies);
+        self.note_credited(root, cycle, &bodies);
         let billed = Command::Billed { slot: slot_of(root), roots: vec![billed] };
         assert_eq!(self.machine.done(billed.clone()), Done::Changed);
         assert_eq!(self.machine.done(billed), Done::Unchanged);

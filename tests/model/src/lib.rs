@@ -21,3 +21,4 @@ pub mod year_checks;
 /// The reference model spends much of its time allocating.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+mod credit_checks;

@@ -7,7 +7,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::billing::bill::{BalanceChange, BillBody, Line, Source, postings};
+use reckoner_shard::billing::bill::{BalanceChange, BillBody, postings};
 use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::kind::{Cause, Refund};
 use reckoner_shard::billing::refund::refund;
@@ -18,11 +18,11 @@ use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::order::Stage;
 
 use crate::compare::ComparedBills;
+use crate::credit_checks::check_credited_amount;
 use crate::differential::{DifferentialTest, cycle_id, hash_of};
 use crate::model::bill::Bills;
 use crate::model::calendar::{Cycle, cycle_name};
-use crate::model::exact::{Exact, Total as _, exact, rounded};
-use crate::model::paid_terms::taxes_of;
+use crate::model::exact::{Exact, Total as _, exact};
 use crate::model::postings::{Charges, RefundedBill};
 use crate::model::refunds::refunded;
 
@@ -113,32 +113,11 @@ impl DifferentialTest {
 
     /// The refunds of a cycle's bills.
     pub(crate) fn refunds_of(&self, root: &str, cycle: Cycle) -> impl Iterator<Item = &BillBody> {
-        self.refunds.values().filter(move |body| body.root.as_str() == root && body.cycle == cycle_id(cycle))
-    }
-
-    /// What each payer has paid for a cycle so far, without what was refunded.
-    pub(crate) fn paid(&self, root: &str, cycle: Cycle) -> BTreeMap<AccountId, Exact> {
-        let mut paid: BTreeMap<AccountId, Exact> = BTreeMap::new();
-        let issued = self.issued.get(&(root.to_owned(), cycle)).into_iter().flatten();
-        for body in issued.chain(self.refunds_of(root, cycle)) {
-            *paid.entry(body.payer.clone()).or_default() += exact(&body.payable.to_string());
-        }
-        paid
-    }
-
-    /// A payer has paid what the cycle costs without what was refunded, and no less than nothing: only a cycle that
-    /// itself comes to less leaves its payer with more than before it.
-    pub(crate) fn check_paid(&self, root: &str, cycle: Cycle, bodies: &[BillBody]) {
-        let (now, billed) = (self.paid(root, cycle), self.billed(root, cycle));
-        for body in bodies {
-            let refunds = self.refunds_of(root, cycle).filter(|refund| refund.payer == body.payer);
-            let refunded: Exact = refunds.map(|refund| exact(&refund.payable.to_string())).total();
-            let issued = self.issued[&(root.to_owned(), cycle)].iter().filter(|own| own.payer == body.payer);
-            let set_off: Exact = issued.map(set_off).total();
-            let cost = &billed[body.payer.as_str()].1 + &set_off;
-            let expected = (&cost + refunded).max(cost.min(Exact::ZERO)) - set_off;
-            assert_eq!(now[&body.payer], expected, "what {} paid to {root} for {}", body.payer, cycle_name(cycle));
-        }
+        let mut notes = Vec::from_iter(
+            self.refunds.values().filter(|body| body.root.as_str() == root && body.cycle == cycle_id(cycle)),
+        );
+        notes.sort_by_key(|body| body.refund.as_ref().map(|refund| (refund.reference.len(), refund.reference.clone())));
+        notes.into_iter()
     }
 
     /// Pays back of one of the bills of a cycle, `pick` of those that there are, while `meanwhile` happens.
@@ -165,8 +144,6 @@ impl DifferentialTest {
         let own = |body: &&BillBody| body_hash(&encode(body)) == bill.body_hash;
         let billed = bodies.iter().find(own).expect("what was issued is kept").clone();
         let of = (bill.payer.to_string(), bill.number);
-        let left =
-            exact(&billed.payable.to_string()) + set_off(&billed) - self.refunded.get(&of).cloned().unwrap_or_default();
 
         // Starting the same refund twice starts one run.
         let asked = Refund {
@@ -194,38 +171,25 @@ impl DifferentialTest {
         let body = refund(&billed, &others, &cycles.posted(), &asked);
         let facts = facts_of(&billed, cycle, &others);
 
-        // Nor is more paid back than all that the payer was billed for the cycle.
-        let of_payer = bodies
-            .iter()
-            .filter(|body| body.payer == bill.payer)
-            .map(|body| exact(&body.payable.to_string()) + set_off(body));
-        let numbers: Vec<u64> = bills.iter().filter(|own| own.payer == bill.payer).map(|own| own.number).collect();
-        let back = |number: &u64| self.refunded.get(&(of.0.clone(), *number)).cloned().unwrap_or_default();
-        let of_cycle = of_payer.total() - numbers.iter().map(back).total();
-        let known = self.ledger.roots.get_mut(root).expect("a known root");
-        let given_back = known.given_back(&facts);
-        let is_own = |other: &&BillBody| other.refund.as_ref().is_some_and(|own| own.number == bill.number);
-        let mut alone = facts_of(&billed, cycle, &others.iter().filter(is_own).cloned().collect::<Vec<_>>());
-        let lowered = others.iter().filter(|own| own.payable.0 > 0).flat_map(|own| &own.balances);
-        for own in lowered.filter(|own| own.change.0 < 0) {
-            let lower = |charged: &mut Exact| *charged += exact(&own.change.to_string());
-            alone.all.returnable.entry(own.key.to_string()).and_modify(lower);
-        }
-        let expected = exact(&amount).min((left - known.given_back(&alone)).min(of_cycle - &given_back));
-        let lines = || body.iter().flat_map(|body| &body.lines);
-        let net = lines().filter(|line| line.stage != Stage::Tax && line.item.is_some());
-        let noted = match expected > Exact::ZERO {
-            true => known.refund(&facts, &-net.map(|line| exact(&line.amount.to_string())).total()),
-            false => BTreeMap::new(),
-        };
-
         // The engine and the model must agree on the balances and the amount.
-        let balances = body.iter().flat_map(|body| &body.balances).filter(|own| !own.key.is_valuation());
-        let balances = balances.map(|own| (own.key.to_string(), exact(&own.change.to_string())));
-        assert_eq!(balances.collect::<BTreeMap<String, Exact>>(), noted, "what a refund of {of:?} notes");
+        let known = self.ledger.roots.get_mut(root).expect("a known root");
+        let (given_back, mut nets) = (known.given_back(&facts), BTreeMap::<String, Exact>::new());
+        let lines = || body.iter().flat_map(|body| &body.lines);
+        for (line, item) in
+            lines().filter(|line| line.stage != Stage::Tax).filter_map(|line| Some((line, body.as_ref()?.item(line)?)))
+        {
+            *nets.entry(item.sku.to_string()).or_default() -= exact(&line.amount.to_string());
+        }
+        let balances = body.iter().flat_map(|body| &body.balances).filter(|posting| !posting.key.is_valuation());
+        let named = |posting: &BalanceChange| (posting.key.to_string(), exact(&posting.change.to_string()));
+        let noted = known.refund(
+            &facts,
+            &nets,
+            balances.clone().filter(|posting| posting.key.period.is_some()).map(named).collect(),
+        );
+        assert_eq!(balances.map(named).collect::<BTreeMap<String, Exact>>(), noted, "what a refund of {of:?} notes");
         let back = body.as_ref().map(|body| -exact(&body.payable.to_string()));
-        assert_eq!(back, Some(expected.clone()).filter(|back| *back > Exact::ZERO), "of {of:?}");
-
+        check_credited_amount((&billed, &others), &exact(&amount), &given_back, &back.clone().unwrap_or_default());
         assert_eq!(-lines().map(|line| exact(&line.amount.to_string())).total(), back.clone().unwrap_or_default());
 
         self.meet(match &back {
@@ -262,10 +226,10 @@ impl DifferentialTest {
         };
         self.machine.done(Command::Billed { slot: slot_of(root), roots: vec![billed] });
         self.journals.entry(root.to_owned()).or_default().book(bodies);
-        if let (Some(body), Some(back)) = (body, back) {
+        if let Some(body) = body {
             assert_eq!(self.machine.done(run), claimed, "also once it is made");
             self.refunds.insert(body_hash(&encode(&body)), body);
-            *self.refunded.entry(of).or_default() += back;
+            self.note_credited(root, cycle, &[]);
         }
     }
 }
@@ -276,13 +240,13 @@ fn facts_of(billed: &BillBody, cycle: Cycle, others: &[BillBody]) -> RefundedBil
     let (refunds, bills): (Vec<&BillBody>, Vec<&BillBody>) =
         std::iter::once(billed).chain(others).partition(|own| own.refund.is_some());
     let mut before: BTreeMap<String, Exact> = BTreeMap::new();
-    for own in refunds.iter().flat_map(|refund| &refund.balances).chain(bills.iter().flat_map(|bill| transfers(bill))) {
+    for own in refunds.iter().flat_map(|refund| &refund.balances).chain(bills.iter().flat_map(|bill| &bill.balances)) {
         *before.entry(own.key.to_string()).or_default() += money(own.change);
     }
     let bought = billed.balances.iter().filter(|own| own.key.kind == BalanceKind::Purchase);
     let bought = bought.map(|own| (own.key.to_string(), money(own.change))).collect();
     let (rate, decimals) = (rate_of(billed), billed.currency.minor_unit() as i32);
-    RefundedBill { cycle, own: charges_of(&[billed]), all: charges_of(&bills), before, bought, rate, decimals }
+    RefundedBill { cycle, all: charges_of(&bills), before, bought, rate, decimals }
 }
 
 fn rate_of(bill: &BillBody) -> Exact {
@@ -296,43 +260,6 @@ fn charges_of(bills: &[&BillBody]) -> Charges {
         *sum.returnable.entry(own.key.to_string()).or_default() += exact(&own.change.to_string());
     }
     sum
-}
-
-/// The refunds of an old fee that the first bill of a cycle passes to a new one.
-fn transfers(bill: &BillBody) -> impl Iterator<Item = &BalanceChange> {
-    let passed = bill.balances.iter().filter(|own| own.key.kind == BalanceKind::Refunded && own.change.0 > 0);
-    passed.filter(|_| bill.difference.is_none())
-}
-
-/// How much of the charges of a cycle's first bill was paid by its credits for unused time, without refunds that it
-/// passes on.
-fn set_off(bill: &BillBody) -> Exact {
-    let (rate, decimals) = (rate_of(bill), bill.currency.minor_unit() as i32);
-    let converted = |amount: Exact| rounded(&(amount * &rate), 12);
-    let is_unused = |line: &&Line| matches!(line.source, Source::Fee { .. }) && line.rate.is_none();
-    let unused: Vec<&Line> = bill.lines.iter().filter(is_unused).filter(|_| bill.difference.is_none()).collect();
-    let service = |line: &Line| bill.item(line).map(|item| &item.series.service);
-    let is_credit = |line: &&Line| match line.source {
-        Source::Clause { base, .. } if line.stage == Stage::Tax => {
-            base.0 < 0 && unused.iter().any(|own| service(own) == service(line))
-        }
-        _ => unused.iter().any(|own| own.item == line.item),
-    };
-    let credits: Exact = bill.lines.iter().filter(is_credit).map(|line| -exact(&line.amount.to_string())).total();
-
-    let postings: BTreeMap<String, Exact> =
-        bill.balances.iter().map(|own| (own.key.to_string(), exact(&own.change.to_string()))).collect();
-    let mut passed = Exact::ZERO;
-    for own in transfers(bill) {
-        let is_its_fee = |(name, paid): &(&String, &Exact)| {
-            name.starts_with("paid_ahead/") && **paid > Exact::ZERO && refunded(name) == own.key.to_string()
-        };
-        let Some((fee, _)) = postings.iter().find(is_its_fee) else { continue };
-        let net = converted(exact(&own.change.to_string()));
-        let added = taxes_of(&postings, fee).into_iter().filter(|(.., share)| *share > Exact::ZERO);
-        passed += added.map(|(.., share)| rounded(&(&net * share), decimals)).total() + &net;
-    }
-    rounded(&converted(credits), decimals) - rounded(&passed, decimals)
 }
 
 /// What each payer has to pay; nothing to pay may be a bill or none.

@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::client::Client;
 use reckoner_client::intake::totals::TotalList;
-use reckoner_client::proto::{BillSummary, CreateCustomerRequest, VoidRequest};
+use reckoner_client::proto::{BillSummary, CreateCustomerRequest, RefundRequest, VoidRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::command::Verdict;
@@ -139,16 +139,27 @@ impl BillingClerk {
         Ok(())
     }
 
-    /// The bill is credited and issued again, which changes no total.
-    async fn void(&self, customer: &AccountId, cycle: CycleId) -> turmoil::Result {
+    /// The bill gets a credit note of 0.01. Both are then voided and issued again, which changes no total.
+    async fn void(&mut self, customer: &AccountId, cycle: CycleId) -> turmoil::Result {
         let bills = insist(async || self.client.list_bills(customer, None, Some(cycle)).await).await?;
         let (number, reason) =
             (bills.first().ok_or("there is no bill to void")?.number.clone(), "wrong address".into());
+        let [amount, reference] = ["0.01", "outage"].map(str::to_owned);
+        let note = RefundRequest {
+            customer: customer.to_string(),
+            number: number.clone(),
+            amount,
+            reason: reference.clone(),
+            reference,
+        };
+        while insist(async || self.client.refund(customer, note.clone()).await).await?.state != "issued" {}
+        *self.expected.entry((customer.clone(), cycle)).or_default() -= 10;
+
         let request =
             VoidRequest { customer: customer.to_string(), number, reason, confirm: true, ..Default::default() };
         while insist(async || self.client.void(request.clone()).await).await?.state != "issued" {}
         match insist(async || self.client.list_bills(customer, None, Some(cycle)).await).await?.len() {
-            3 => Ok(()),
+            6 => Ok(()),
             count => Err(format!("after one void, {customer} has {count} bills for {cycle}").into()),
         }
     }

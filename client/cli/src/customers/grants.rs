@@ -85,7 +85,8 @@ pub struct ClauseArguments {
     /// Description on the bill. Defaults to the ID
     #[arg(long)]
     pub text: Option<String>,
-    /// First billing cycle, such as 2026-09. Defaults to the current cycle
+    /// First billing cycle, such as 2026-09, or first_charge to wait until a trial has ended. Defaults to the current
+    /// cycle
     #[arg(long, value_name = "CYCLE")]
     pub effective: Option<String>,
 }

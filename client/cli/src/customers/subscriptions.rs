@@ -144,12 +144,14 @@ fn show(reply: &SubscriptionReply, out: &Out) {
         estimate_after,
         phases,
         warnings,
+        usage_due,
     } = reply;
     warnings.iter().for_each(|warning| out.warn(warning));
     if out.is_json() {
         return out.json(&json!({
             "verdict": verdict, "effective": effective, "due": due, "currency": currency, "cycle": cycle,
             "estimate_before": estimate_before, "estimate_after": estimate_after, "phases": rows(phases),
+            "usage_due": usage_due,
         }));
     }
     table(phases, out);

@@ -6,7 +6,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::bill::{BillBody, Line, RefundedBill};
+use reckoner_shard::billing::bill::{BillBody, Line, LineKind, RefundedBill, Source};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::kind::{Kind, Refund};
 use reckoner_shard::billing::one_off::adds_up;
@@ -21,6 +21,9 @@ use reckoner_shard::pricing::rounding::RoundingRule;
 use super::{Bundle, RunTerms, Verdict, said};
 use crate::compare::changes;
 use crate::unrated::{credited_id, find_unrated};
+
+/// The voided documents, by the time of their void.
+type Voids = BTreeMap<i64, Vec<BillBody>>;
 
 impl Bundle {
     /// Computes the bills again and compares. Where a payer has several of the cycle, the last is the difference of
@@ -37,11 +40,16 @@ impl Bundle {
         let bodies = self.bodies()?;
         let unrated = self.unrated(&bodies);
         if !unrated.contains(&true) {
-            return self.verify_rated(false);
+            return self.verify_rated(&Voids::new(), (self, &bodies));
         }
         let rated = self.clone().rated()?;
-        let has_void = bodies.iter().any(BillBody::is_void);
-        let mut of_rated = if rated.bills.is_empty() { Vec::new() } else { rated.verify_rated(has_void)? }.into_iter();
+        let mut voids = Voids::new();
+        for (index, note) in bodies.iter().enumerate().filter(|(_, body)| body.is_void()) {
+            let voided = self.bills.iter().position(|bill| Some(&bill.number) == credited_id(note).as_ref());
+            voids.entry(self.issued_at(index)).or_default().extend(voided.map(|at| bodies[at].clone()));
+        }
+        let mut of_rated =
+            if rated.bills.is_empty() { Vec::new() } else { rated.verify_rated(&voids, (self, &bodies))? }.into_iter();
         let rounding = Catalogue::read(&self.catalogue).map_err(|problems| said("catalogue", &problems))?.rounding;
         let verdict = |index: usize| match unrated[index] {
             true => Some(self.verify_unrated(index, &bodies, rounding)),
@@ -68,10 +76,12 @@ impl Bundle {
         let (bill, body) = (&self.bills[index], &bodies[index]);
         let subject = |at: usize| credited_id(&bodies[at]).unwrap_or_else(|| self.bills[at].number.clone());
         let related: Vec<usize> = (0..bodies.len()).filter(|at| subject(*at) == subject(index)).collect();
-        let void = related.iter().map(|at| &bodies[*at]).find(|own| own.is_void());
-        let equal = match (void, &body.refund) {
-            (Some(note), _) => note.refund.as_ref().is_some_and(|own| {
-                related.len() == 2 && credit_note(&bodies[related[0]], own.number, &own.reason) == *note
+        let id = if body.is_void() { subject(index) } else { bill.number.clone() };
+        let voids = Vec::from_iter((0..bodies.len()).filter(|at| bodies[*at].is_void() && subject(*at) == id));
+        let voided = self.bills.iter().position(|bill| bill.number == id);
+        let equal = match (voids.first().map(|at| &bodies[*at]), &body.refund) {
+            (Some(note), _) => note.refund.as_ref().zip(voided).is_some_and(|(void, at)| {
+                voids.len() == 1 && credit_note(&bodies[at], void.number, &void.reason) == *note
             }),
             (None, Some(refunded)) => {
                 let before = related.iter().filter(|at| self.is_before(**at, index)).map(|at| bodies[*at].clone());
@@ -82,13 +92,14 @@ impl Bundle {
         Verdict { payer: body.payer.clone(), number: bill.number.clone(), equal, changes: Vec::new() }
     }
 
-    fn verify_rated(&self, has_void: bool) -> Result<Vec<Verdict>, Error> {
+    /// `whole` also has the documents that are no part of the rating.
+    fn verify_rated(&self, voids: &Voids, (whole, all): (&Bundle, &[BillBody])) -> Result<Vec<Verdict>, Error> {
         // Only the last bill of each payer is computed from the counters.
         let bodies = self.bodies()?;
         let is_refund = |index: usize| bodies[index].refund.is_some();
         let bills: Vec<usize> = (0..bodies.len()).filter(|index| !is_refund(*index)).collect();
         let last: BTreeMap<&AccountId, usize> = bills.iter().map(|index| (&bodies[*index].payer, *index)).collect();
-        let mut made = self.made(&bodies, &last)?;
+        let mut made = self.made(&bodies, &last, voids)?;
 
         // A payer whose last bill is older than another's of the cycle had it under other balances. Then nothing more
         // may be due for it.
@@ -105,7 +116,10 @@ impl Bundle {
             }
 
             let again = match &body.refund {
-                Some(refunded) => refunded_again((body, &bill.posted), refunded, &self.before(index, &bodies)),
+                Some(refunded) => match voids.get(&self.issued_at(index)) {
+                    Some(voided) => is_reissue(body, voided, &whole.before(&bill.number, all)).then(|| body.clone()),
+                    None => refunded_again((body, &bill.posted), refunded, &whole.before(&bill.number, all)),
+                },
                 None => made.remove(&body.payer),
             };
             let before = serde_json::to_value(BillView::new(body)).expect("a bill is always JSON");
@@ -117,7 +131,7 @@ impl Bundle {
                 again.as_ref().is_some_and(|own| (&own.catalogue, &own.contract) != (&body.catalogue, &body.contract));
             let is_superseded = has_other_documents
                 && (self.payer.is_some() && self.hierarchy.payers().len() > 1
-                    || has_void && bill.kind != Kind::Reissue.name());
+                    || !voids.is_empty() && bill.kind != Kind::Reissue.name());
             if !equal && !is_refund(index) && (is_superseded || bodies.iter().any(|own| own.payer != body.payer)) {
                 if further.is_none() {
                     further = Some(self.further(&bodies)?);
@@ -148,9 +162,10 @@ impl Bundle {
         let is_closed = self.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(|kind| !kind.is_early()));
         let terms = match self.latest(bodies) {
             Some((index, body)) if !is_closed => self.known_by(index, body),
-            latest => (Kind::Correction, Timestamp(i64::MAX), latest.map_or(MACHINE_VERSION, |(_, body)| body.machine)),
+            Some((_, body)) => (Kind::Correction, Timestamp(i64::MAX), body.machine, body.credit_rules()),
+            None => (Kind::Correction, Timestamp(i64::MAX), MACHINE_VERSION, MACHINE_VERSION),
         };
-        let further = self.bills(self.documents(), bodies, terms)?;
+        let further = self.bills(self.documents(), (bodies, &[]), terms)?;
         Ok(further.into_iter().map(|body| body.payer).collect())
     }
 
@@ -163,14 +178,16 @@ impl Bundle {
     /// The terms of the run that issued a bill.
     fn known_by(&self, index: usize, body: &BillBody) -> RunTerms {
         let kind = Kind::named(&self.bills[index].kind).unwrap_or(Kind::Anniversary);
-        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine)
+        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine, body.credit_rules())
     }
 
-    /// The bills that the payer of one had before it: their numbers rise.
-    fn before(&self, index: usize, bodies: &[BillBody]) -> Vec<BillBody> {
-        let payer = &bodies[index].payer;
-        let earlier = (0..bodies.len()).filter(|own| bodies[*own].payer == *payer && self.is_before(*own, index));
-        earlier.map(|own| bodies[own].clone()).collect()
+    /// The documents that counted for a payer when it got the one of this number. Some may have been voided since.
+    fn before(&self, number: &str, bodies: &[BillBody]) -> Vec<BillBody> {
+        let Some(index) = self.bills.iter().position(|bill| bill.number == number) else { return Vec::new() };
+        let earlier =
+            (0..bodies.len()).filter(|at| bodies[*at].payer == bodies[index].payer && self.is_before(*at, index));
+        let unrated = find_unrated(earlier.clone().map(|at| (self.bills[at].number.as_str(), &bodies[at])));
+        earlier.zip(unrated).filter(|(_, is_unrated)| !is_unrated).map(|(at, _)| bodies[at].clone()).collect()
     }
 
     /// Whether one of a payer's bills was issued before another; an estimate comes after all of them.
@@ -186,11 +203,12 @@ impl Bundle {
         &self,
         bodies: &[BillBody],
         last: &BTreeMap<&AccountId, usize>,
+        voids: &Voids,
     ) -> Result<BTreeMap<AccountId, BillBody>, Error> {
         let run_of = |index: usize| (self.issued_at(index), self.known_by(index, &bodies[index]));
         let mut wanted: BTreeSet<(i64, RunTerms)> = last.values().map(|index| run_of(*index)).collect();
         if last.is_empty() {
-            wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX), MACHINE_VERSION)));
+            wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX), MACHINE_VERSION, MACHINE_VERSION)));
         }
         let is_of_all = !wanted.iter().all(|(_, (kind, ..))| kind.is_early());
         let mut made: BTreeMap<AccountId, BillBody> = BTreeMap::new();
@@ -198,7 +216,7 @@ impl Bundle {
             let (at, terms @ (kind, ..)) = run;
             let earlier = (0..bodies.len()).filter(|index| self.issued_at(*index) < at);
             let earlier: Vec<BillBody> = earlier.map(|index| bodies[index].clone()).collect();
-            for body in self.bills(self.documents(), &earlier, terms)? {
+            for body in self.bills(self.documents(), (&earlier, voids.get(&at).map_or(&[], Vec::as_slice)), terms)? {
                 let is_wanted = match last.get(&body.payer) {
                     Some(index) => run_of(*index) == run,
                     None => is_of_all && !kind.is_early(),
@@ -236,11 +254,39 @@ fn refunded_again(
     }
 
     // A credit note for one line or service does not record the request, but its charges.
-    let charge = body.lines.iter().find_map(|line| body.item(line)).map(|item| (&item.series, &item.sku));
-    let is_its = |line: &&Line| billed.item(line).map(|item| (&item.series, &item.sku)) == charge;
-    let line = billed.lines.iter().filter(is_its).map(|line| line.id).find(|id| check_line(billed, *id).is_ok());
+    let charge = body.lines.iter().find_map(|line| body.charge_of(line));
+    let is_its = |line: &&Line| {
+        let item = billed.item(line).map(|item| (item.series.clone(), item.sku.clone()));
+        [item, billed.charge_of(line)].contains(&charge)
+    };
+    let line = billed.lines.iter().filter(is_its).find(|line| check_line(billed, line.id).is_ok());
+    // The line of a discount stands for all fees of its item.
+    let of_item = line.and_then(|line| {
+        billed.lines_of_item(line).into_iter().find(|other| matches!(other.source, Source::Clause { .. }))
+    });
+    let [line, of_item] = [line, of_item].map(|line| line.map(|line| line.id));
     let service = charge.map(|(series, _)| series.service.clone());
-    let requests = [Refund { line, ..asked.clone() }, Refund { service, ..asked }];
+    let requests =
+        [Refund { line, ..asked.clone() }, Refund { line: of_item, ..asked.clone() }, Refund { service, ..asked }];
     let mut notes = requests.iter().filter_map(|asked| refund_under(body.machine, billed, &others, posted, asked));
     notes.find(|again| again == body).or(of_bill)
+}
+
+/// Whether a credit note issued by a void adds up, names a bill, and replaces a voided note of at least its net or
+/// its gross amount. The usage that it was limited by may have been corrected since, so it is not computed again.
+fn is_reissue(note: &BillBody, voided: &[BillBody], before: &[BillBody]) -> bool {
+    let Some(refund) = &note.refund else { return false };
+    let Some(bill) = before.iter().find(|bill| codec::body_hash(&codec::encode(bill)) == refund.body) else {
+        return false;
+    };
+    let is_tax = |line: &&Line| matches!(line.kind(), LineKind::Tax | LineKind::InPrices);
+    let tax = |body: &BillBody| body.lines.iter().filter(is_tax).map(|line| line.amount.0).sum::<i128>();
+    let rounding = 2 * note.lines.len() as i128 * Money::ONE.0 / 10_i128.pow(note.currency.minor_unit());
+    let is_replaced = |old: &BillBody| {
+        let increase = old.payable.0 - note.payable.0;
+        let is_within = increase.min(increase + tax(note) - tax(old)) <= rounding;
+        old.refund.as_ref().is_some_and(|old| old.reference == refund.reference)
+            && (is_within || voided[0].exchange != bill.exchange)
+    };
+    note.lines.iter().map(|line| line.amount.0).sum::<i128>() == note.payable.0 && voided.iter().any(is_replaced)
 }

@@ -301,6 +301,7 @@ class SubscriptionReply:
     estimate_after: Decimal
     phases: list[SubscriptionPhase]
     warnings: list[str]
+    usage_due: Decimal | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -416,6 +417,7 @@ class AllowanceRow:
     granted: Decimal
     left: Decimal | None = None
     subscription: str
+    left_at_close: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,9 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_shard::base::money::Money;
+use reckoner_shard::base::formats::THIRD_MACHINE;
+use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::{CycleId, Period};
-use reckoner_shard::billing::bill::{Line, Source};
+use reckoner_shard::billing::bill::{BalanceChange, BillBody, Line, LineKind, Source};
+use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_shard::contract::document_tax::TaxRateDocument;
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::issued::{AmendedBills, Invoice};
@@ -15,6 +18,11 @@ pub(super) struct AmendmentSearch<'i> {
     invoice: &'i Invoice,
     /// The lines that give days of a fee back, as long as no bill that charged those days is found.
     returned: Vec<&'i Line>,
+    /// The payments of other cycles whose automatic credits it changes, as long as no bill that made them is found.
+    payments: Vec<&'i BalanceKey>,
+    /// The series whose charges it lowers, if the cycle has earlier bills.
+    lowered: BTreeSet<&'i SeriesKey>,
+    zero_rates: BTreeMap<String, TaxRateDocument>,
     /// The numbers of the bills that charged what it changes.
     found: Vec<String>,
     /// Of a correction: the bill of its cycle's close, or else the last that is neither a correction nor a refund.
@@ -30,14 +38,54 @@ impl<'i> AmendmentSearch<'i> {
             !invoice.body.is_void() && returned_period(line).is_some() && !lines.iter().any(|own| charges(own, line))
         };
         let (returned, found) = (lines.iter().filter(is_open).collect(), Vec::from_iter(invoice.refunded()));
-        AmendmentSearch { invoice, returned, found, regular: None, invoice_numbers: invoice.invoice_numbers.clone() }
+        let body = &invoice.body;
+        let is_of_other_cycle = |posting: &&BalanceChange| {
+            let is_earlier = posting.key.kind != BalanceKind::Shortfall && posting.before > Money::ZERO;
+            body.refund.is_none() && posting.key.charged_in().is_some() && (is_earlier || posting.change < Money::ZERO)
+        };
+        // A document of an older release keeps the references that it was issued with.
+        let (payments, lowered) = match body.credit_rules() {
+            ..THIRD_MACHINE => Default::default(),
+            _ => (
+                body.balances.iter().filter(is_of_other_cycle).map(|posting| &posting.key).collect(),
+                lowered_series(body),
+            ),
+        };
+        AmendmentSearch {
+            payments,
+            lowered,
+            zero_rates: BTreeMap::new(),
+            invoice,
+            returned,
+            found,
+            regular: None,
+            invoice_numbers: invoice.invoice_numbers.clone(),
+        }
     }
 
     /// Whether the bills of a cycle can add anything. No fee is charged before the cycle in which its period begins.
     pub fn needs(&self, cycle: CycleId) -> bool {
         let first = |line: &&Line| Some(self.invoice.calendar.cycle_of(returned_period(line)?.from));
         let may_charge = |first| (first..=self.invoice.body.cycle).contains(&cycle);
-        self.corrects(cycle) || self.may_replace(cycle) || self.returned.iter().filter_map(first).any(may_charge)
+        let has_payment = self
+            .payments
+            .iter()
+            .filter_map(|key| key.charged_in())
+            .any(|month| (month.previous()..=month).contains(&cycle));
+        let is_own_cycle = cycle == self.invoice.body.cycle && (!self.lowered.is_empty() || self.lacks_zero_rate());
+        let is_retaxed = cycle <= self.invoice.body.cycle
+            && self.invoice.retaxed_services().iter().any(|service| !self.zero_rates.contains_key(*service));
+        has_payment
+            || is_retaxed
+            || is_own_cycle
+            || self.corrects(cycle)
+            || self.may_replace(cycle)
+            || self.returned.iter().filter_map(first).any(may_charge)
+    }
+
+    /// Whether any other cycle can add anything.
+    pub fn needs_other_cycles(&self) -> bool {
+        !self.payments.is_empty() || self.needs(self.invoice.body.cycle.previous())
     }
 
     /// Takes in the bills of one cycle, of any payers and in any order.
@@ -66,8 +114,21 @@ impl<'i> AmendmentSearch<'i> {
             let (open, is_corrected) = (self.returned.len(), self.corrects(bill.body.cycle));
             self.returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
             let has_usage = is_corrected && bill.body.items.iter().any(|item| used.contains(&item.series));
-            if has_usage || self.returned.len() < open {
+            let has_paid = |key: &mut &BalanceKey| {
+                bill.body
+                    .balances
+                    .iter()
+                    .any(|posting| posting.key == **key && posting.change > Money::ZERO && posting.before.is_zero())
+            };
+            let has_payment = self.payments.extract_if(.., has_paid).count() > 0;
+            let is_own_cycle = bill.body.cycle == body.cycle && bill.body.refund.is_none();
+            let is_lowered = is_own_cycle && bill.body.items.iter().any(|item| self.lowered.contains(&item.series));
+            let is_amended = has_usage || has_payment || is_lowered || self.returned.len() < open;
+            if is_amended {
                 self.found.push(bill.number.clone());
+            }
+            for (service, name) in zero_rate_lines(&bill.body) {
+                self.zero_rates.extend(bill.zero_rate(name).map(|rate| (service.to_owned(), rate.clone())));
             }
             let is_regular = !matches!(&*bill.kind, "correction" | "refund");
             if is_corrected
@@ -84,7 +145,12 @@ impl<'i> AmendmentSearch<'i> {
         let mut all: Vec<String> = self.found.into_iter().chain(self.regular).collect();
         all.sort_by(|one, other| order(one).cmp(&order(other)));
         all.dedup();
-        (AmendedBills { all, original }, self.invoice_numbers)
+        (AmendedBills { all, original, zero_rates: self.zero_rates }, self.invoice_numbers)
+    }
+
+    /// A credit note has the contract of its bill, but the taxes that a later bill has given to the charges.
+    fn lacks_zero_rate(&self) -> bool {
+        zero_rate_lines(&self.invoice.body).any(|(_, name)| self.invoice.zero_rate(name).is_none())
     }
 
     fn may_replace(&self, cycle: CycleId) -> bool {
@@ -94,6 +160,26 @@ impl<'i> AmendmentSearch<'i> {
     fn corrects(&self, cycle: CycleId) -> bool {
         self.invoice.kind == "correction" && cycle == self.invoice.body.cycle
     }
+}
+
+/// The service and the name of each tax line with a rate of 0.
+fn zero_rate_lines(body: &BillBody) -> impl Iterator<Item = (&str, &str)> {
+    body.lines.iter().filter(|line| line.kind() == LineKind::Tax && line.rate == Some(Rate::ZERO)).filter_map(|line| {
+        let Source::Clause { text, .. } = &line.source else { return None };
+        Some((body.item(line)?.series.service.as_str(), &**text))
+    })
+}
+
+/// Taxes count by rate, so that a change of rate names the bills that had the old one.
+fn lowered_series(body: &BillBody) -> BTreeSet<&SeriesKey> {
+    let mut sums = BTreeMap::<_, i128>::new();
+    for line in body.lines.iter().take_while(|_| body.difference.is_some() && body.refund.is_none()) {
+        let rate = line.rate.filter(|_| line.kind() == LineKind::Tax);
+        if let Some(item) = body.item(line).filter(|_| line.kind() != LineKind::InPrices) {
+            *sums.entry((&item.series, rate)).or_default() += line.amount.0;
+        }
+    }
+    sums.into_iter().filter(|(_, sum)| *sum < 0).map(|((series, _), _)| series).collect()
 }
 
 /// The period of the fee that a line gives days of back.

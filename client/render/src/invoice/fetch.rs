@@ -42,6 +42,11 @@ impl InvoiceReader {
             Error::invalid(format!("'{customer}' has no bill {number}; list the customer's bills to find the number"))
         })?;
         (invoice.amends, invoice.invoice_numbers) = self.amended_by(customer, &invoice, None).await?;
+        // A void is printed from the document that it cancels.
+        if let Some(voided) = invoice.refunds.as_mut().filter(|_| invoice.body.is_void()) {
+            voided.amends = self.amended_by(customer, voided, None).await?.0;
+            invoice.amends.zero_rates = voided.amends.zero_rates.clone();
+        }
         Ok(invoice)
     }
 
@@ -75,10 +80,10 @@ impl InvoiceReader {
         }
 
         // Days that it gives back may have been charged in earlier cycles, of which not each has a bill.
-        if search.needs(body.cycle.previous()) {
+        if search.needs_other_cycles() {
             let listed = self.client.list_bills(customer, Some(&body.payer), None).await?;
             let cycles: BTreeSet<CycleId> = listed.iter().filter_map(|own| own.cycle.parse().ok()).collect();
-            for cycle in cycles.range(..body.cycle).rev() {
+            for cycle in cycles.iter().rev().filter(|cycle| **cycle != body.cycle) {
                 if search.needs(*cycle) {
                     search.look_at(&read(*cycle).await?);
                 }
@@ -100,10 +105,13 @@ impl InvoiceReader {
 
     async fn with_refunded(&self, customer: &AccountId, mut invoices: Vec<Invoice>) -> Result<Vec<Invoice>, Error> {
         for invoice in &mut invoices {
-            if let Some(number) = invoice.refunded() {
+            // A void can cancel a credit note, which refers to a bill itself.
+            let mut next = Some(invoice);
+            while let Some((number, invoice)) = next.and_then(|invoice| Some((invoice.refunded()?, invoice))) {
                 let request = ShowBillsRequest { number, cycle: invoice.body.cycle.to_string(), ..Default::default() };
                 invoice.refunds = self.alone(customer, request).await?.pop().map(Box::new);
-                invoice.invoice_numbers.extend(invoice.refunds.iter().flat_map(|own| own.invoice_numbers.clone()));
+                invoice.invoice_numbers.extend(invoice.refunds.iter().flat_map(|bill| bill.invoice_numbers.clone()));
+                next = invoice.refunds.as_deref_mut();
             }
         }
         Ok(invoices)

@@ -152,7 +152,8 @@ fn lines(invoice: &Invoice) -> Markup {
 fn row(invoice: &Invoice, line: &Line) -> Markup {
     let item = invoice.body.item(line);
     let series = item.iter().flat_map(|item| {
-        let values = item.series.attributes.iter().map(|(_, value)| value);
+        let values =
+            item.series.attributes.iter().filter(|(name, _)| !name.starts_with("fee:")).map(|(_, value)| value);
         [&item.series.operation, &item.series.region].into_iter().chain(values)
     });
     let mut series: Vec<String> = series.filter(|own| !own.is_empty()).cloned().collect();

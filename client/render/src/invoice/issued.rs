@@ -1,14 +1,16 @@
 //! An issued bill together with what its documents say of its parties, its dates and its lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::party::{BillToDocument, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument};
 use reckoner_shard::base::time::{DAY, Period, Timestamp};
+use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
 use reckoner_shard::billing::paid_terms::AT_RATE_OF_THEN;
 use reckoner_shard::billing::refund::ALREADY_REFUNDED;
@@ -67,6 +69,8 @@ pub struct AmendedBills {
     /// For forms that take one: the first that charged what it changes. A correction that only brings new usage has
     /// the bill of its cycle's close here.
     pub original: Option<String>,
+    /// Their tax rates of 0, by service. The bill's own contract may not have them.
+    pub zero_rates: BTreeMap<String, TaxRateDocument>,
 }
 
 impl Seller {
@@ -136,7 +140,7 @@ impl Invoice {
 
     /// The exchange rate of the bill, or of the bill that it credits.
     pub(crate) fn exchange(&self) -> Option<&Exchange> {
-        self.body.exchange.as_ref().or_else(|| self.refunds.as_ref()?.body.exchange.as_ref())
+        self.body.exchange.as_ref().or_else(|| self.refunds.as_ref()?.exchange())
     }
 
     pub fn payer_name(&self) -> &str {
@@ -221,6 +225,14 @@ impl Invoice {
                 _ => text.to_string(),
             },
             Source::Rounding => self.word("Rounding").to_owned(),
+            Source::Refund { .. }
+                if self.body.refund.is_none()
+                    && item.is_some()
+                    && line.amount < Money::ZERO
+                    && self.body.credit_rules() >= THIRD_MACHINE =>
+            {
+                with("Credit note")
+            }
             Source::Refund { .. } if self.body.refund.is_none() && item.is_some() => with("Already refunded"),
             Source::Refund { .. } if self.body.refund.is_none() => self.word("Already refunded").to_owned(),
             Source::Refund { .. } if item.is_some() => format!("{}: {name}", self.word("Refund")),
@@ -236,11 +248,70 @@ impl Invoice {
 
     /// The contract's entry for a tax rate of 0, by its name on the bill.
     pub fn zero_rate(&self, name: &str) -> Option<&TaxRateDocument> {
-        let taxes = self.contract.as_ref()?.clauses.iter().filter_map(|clause| match clause {
+        let taxes = self.contract.iter().flat_map(|contract| &contract.clauses).filter_map(|clause| match clause {
             ClauseDocument::Tax(tax) => Some(&tax.rates),
             _ => None,
         });
-        taxes.flatten().find(|rate| rate.percent.parse() == Ok(Rate::ZERO) && rate.text() == name)
+        taxes
+            .flatten()
+            .chain(self.amends.zero_rates.values())
+            .find(|rate| rate.percent.parse() == Ok(Rate::ZERO) && rate.text() == name)
+    }
+
+    /// The taxable amounts of automatic credits whose charges had a rate of 0, each with its service and the name of
+    /// the rate. The bill has no tax line for them.
+    pub(super) fn zero_rated_credits(&self) -> Vec<(&str, String, Money)> {
+        let mut sums = BTreeMap::<&str, (i128, i128)>::new();
+        for (line, item) in self
+            .body
+            .rated_lines()
+            .iter()
+            .take_while(|_| !self.amends.zero_rates.is_empty())
+            .filter_map(|line| Some((line, self.body.item(line)?)))
+        {
+            let (untaxed, credits) = sums.entry(&item.series.service).or_default();
+            match &line.source {
+                Source::Clause { base, .. } if line.kind() == LineKind::Tax => *untaxed -= base.0,
+                _ => *untaxed += line.amount.0,
+            }
+            let is_credit = line.rate.is_none() && matches!(line.stage, Stage::Usage | Stage::Shortfall)
+                || matches!(&line.source, Source::Clause { text, .. } if **text == *GOES_BACK);
+            *credits += if is_credit { line.amount.0.abs() } else { 0 };
+        }
+        let retaxed = self.retaxed_services();
+        let credit = |(service, (untaxed, credits)): (_, (i128, i128))| {
+            let base = Money(untaxed)
+                .round(9, Rounding::HalfUp)
+                .filter(|base| !base.is_zero() && (untaxed.abs() <= credits || retaxed.contains(service)))?;
+            Some((service, self.amends.zero_rates.get(service)?.text().to_string(), base))
+        };
+        sums.into_iter().filter_map(credit).collect()
+    }
+
+    /// The services for which a further bill changes only the taxable amount. It gives an automatic credit the tax of a
+    /// reissued charge.
+    pub(super) fn retaxed_services(&self) -> BTreeSet<&str> {
+        let (mut bases, mut charged) = (BTreeMap::<&str, i128>::new(), BTreeSet::new());
+        for line in self
+            .body
+            .lines
+            .iter()
+            .take_while(|line| self.body.difference.is_some() && !matches!(line.source, Source::Refund { .. }))
+        {
+            let service = self.body.item(line).map_or("", |item| &item.series.service);
+            match &line.source {
+                Source::Clause { base, .. } if line.kind() == LineKind::Tax => {
+                    *bases.entry(service).or_default() += base.0
+                }
+                _ if line.stage == Stage::Tax => *bases.entry(service).or_default() -= line.amount.0,
+                _ => _ = charged.insert(service),
+            }
+        }
+        bases
+            .into_iter()
+            .filter(|(service, base)| *base != 0 && !charged.contains(service))
+            .map(|(service, _)| service)
+            .collect()
     }
 
     /// The sentence that says why a tax rate of 0 applies.

@@ -6,10 +6,12 @@ mod v1;
 use std::collections::BTreeMap;
 
 use reckoner_sdk::error::Error;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_shard::billing::attribute::in_steps;
 use reckoner_shard::billing::bill::{FIRST_MACHINE, Line, LineKind, Source};
+use reckoner_shard::billing::refund::ALREADY_REFUNDED;
 
 use super::issued::{Invoice, kind_of};
 
@@ -70,6 +72,10 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
         }
     }
 
+    for (_, name, base) in invoice.zero_rated_credits() {
+        exact.entry((SumKind::Tax(name, Rate::ZERO), false)).or_default().1.0 += base.0;
+    }
+
     // The sums before taxes are rounded together, so that they come to what the taxes are taken of.
     let sum = |((kind, _), (amount, base))| {
         Ok(Sum { kind, amount: invoice.converted(amount)?, base: invoice.converted(base)? })
@@ -86,12 +92,14 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
         add(&mut sums, sum);
     }
 
-    if body.machine == FIRST_MACHINE {
+    if body.credit_rules() == FIRST_MACHINE {
         v1::divide_refunds(invoice, &mut sums)?;
     } else if !body.already_refunded.is_zero() {
         add(&mut sums, Sum::of(SumKind::AlreadyRefunded, body.already_refunded));
     }
-    sums.retain(|sum| sum.kind != SumKind::AlreadyRefunded || !sum.amount.is_zero() || body.machine == FIRST_MACHINE);
+    sums.retain(|sum| {
+        sum.kind != SumKind::AlreadyRefunded || !sum.amount.is_zero() || body.credit_rules() == FIRST_MACHINE
+    });
 
     let rest = Money(body.payable.0 - sums.iter().map(|own| own.amount.0).sum::<i128>());
     sums.extend((!rest.is_zero()).then(|| Sum::of(SumKind::Rounding, rest)));
@@ -126,6 +134,14 @@ pub(crate) fn sum_of(invoice: &Invoice, line: &Line, is_credit: bool) -> SumKind
         (LineKind::Prepaid, _) => SumKind::Prepaid,
         _ if is_credit && invoice.body.refund.is_some() => SumKind::Refund,
         _ if is_credit => SumKind::AlreadyRefunded,
+        // A credit note that moves to a new fee leaves the old one in the same account.
+        (_, Source::Clause { text, .. })
+            if **text == *ALREADY_REFUNDED
+                && invoice.body.machine >= THIRD_MACHINE
+                && !invoice.body.credit_lines().is_empty() =>
+        {
+            SumKind::AlreadyRefunded
+        }
         // What was already refunded of a charge that comes back stays with that: both have the same taxes and rate.
         _ if invoice.buys_prepayment(line) => SumKind::Prepayment,
         _ => SumKind::Service(invoice.body.item(line).map(|item| item.series.service.clone()).unwrap_or_default()),

@@ -18,6 +18,7 @@ use reckoner_shard::base::problem::{Problem, Severity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Period, Timestamp};
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::rising_tiers;
 use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -307,8 +308,11 @@ async fn check_contract(
     let compiled = catalogues.at(&catalogue, CycleId::LAST).await?;
     let own = contract.clone();
     let profile = super::recipient::profile_for(context, &contract.root, compiled.as_deref()).await?;
-    on_worker(context, move || super::recipient::check_contract(own, &profile, compiled.as_deref(), hierarchy.as_ref()))
-        .await
+    on_worker(context, move || {
+        let rising = compiled.as_ref().map(|catalogue| rising_tiers::check(&own, catalogue)).unwrap_or_default();
+        [super::recipient::check_contract(own, &profile, compiled.as_deref(), hierarchy.as_ref()), rising].concat()
+    })
+    .await
 }
 
 /// Whether the directory has the account where the way begins. Dates and what they would leave behind are for the

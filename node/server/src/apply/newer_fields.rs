@@ -1,7 +1,7 @@
 //! Keeps documents with new fields out of a cluster that still has nodes of an older release. Those could not read
 //! them.
 
-use reckoner_shard::base::formats::SECOND_MACHINE;
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
@@ -31,14 +31,21 @@ const FIELDS: &[(&str, &str)] = &[
     (r#""credit":"pay_out""#, "credit: pay_out"),
 ];
 
+/// The same for machine version 3.
+const THIRD_FIELDS: &[(&str, &str)] =
+    &[(r#""keep_included":true"#, "keep_included"), (r#""invoiced":[{"#, "grants.invoiced")];
+
 /// Checks the canonical JSON of some documents.
 ///
 /// # Errors
 /// One has a field that a node may not know.
 pub async fn check(context: &Context, documents: &[&[u8]]) -> Result<(), ApiError> {
     let is_used = |json: &str| documents.iter().any(|own| str::from_utf8(own).is_ok_and(|own| own.contains(json)));
-    let Some((_, field)) = FIELDS.iter().find(|(json, _)| is_used(json)) else { return Ok(()) };
-    if cluster_supports(context, SECOND_MACHINE).await {
+    let versions = [(THIRD_MACHINE, THIRD_FIELDS), (SECOND_MACHINE, FIELDS)];
+    let used =
+        versions.iter().find_map(|(version, fields)| Some((version, fields.iter().find(|(json, _)| is_used(json))?)));
+    let Some((version, (_, field))) = used else { return Ok(()) };
+    if cluster_supports(context, *version).await {
         return Ok(());
     }
     Err(ApiError::unavailable(format!(

@@ -195,6 +195,29 @@ async fn source_alone(
     }
 }
 
+/// The bills and credit notes of a customer's open cycles. `None` while a run is adding to them.
+pub(crate) async fn open_documents(
+    resources: &Arc<Resources>,
+    view: &View,
+    root: &AccountId,
+) -> Result<Option<Vec<BillBody>>, Refusal> {
+    let cycles = view.cycles(root)?;
+    if cycles.run.as_ref().is_some_and(|run| run.cycle >= cycles.open) {
+        return Ok(None);
+    }
+    let (slot, mut ids) = (slot_of(root.as_str()), Vec::new());
+    for cycle in [cycles.open, cycles.open.next()] {
+        ids.extend(cycles.rated_documents(cycle).map(|(_, bill)| ContentId { cycle, slot, hash: bill.body_hash }));
+    }
+    let mut documents = Vec::new();
+    for id in ids {
+        let bytes = contents::read(resources, id).await.map_err(|why| Refusal::new(Reason::ResourceExhausted, why))?;
+        documents
+            .push(codec::decode(&bytes).map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?);
+    }
+    Ok(Some(documents))
+}
+
 /// Fetches what a source lacks.
 ///
 /// # Errors
@@ -262,9 +285,14 @@ pub fn sales(resources: &Resources, view: &View, bodies: &[BillBody]) -> Result<
     for (at, own) in (0..).zip(bodies) {
         let hash = own.catalogue.hash;
         let catalogue = resources.catalogues.catalogue(&hash).ok_or(FoldUnavailable::Catalogue(hash))?;
-        let credited = own.refund.as_ref().filter(|_| catalogue.has_sellers() && own.currency != catalogue.currency);
-        let credited = credited.map(|refund| body(resources, view, &own.root, own.cycle, refund.body)).transpose()?;
-        let exchange = credited.and_then(|bill| bill.exchange);
+        // A credit note has the exchange rate of its bill, which a void issues in the same run.
+        let mut credited = own.refund.clone().filter(|_| catalogue.has_sellers() && own.currency != catalogue.currency);
+        let mut exchange = None;
+        while let Some(refund) = credited {
+            let new = bodies.iter().find(|bill| codec::body_hash(&codec::encode(bill)) == refund.body).cloned();
+            let bill = new.map_or_else(|| body(resources, view, &own.root, own.cycle, refund.body), Ok)?;
+            (credited, exchange) = (bill.refund, bill.exchange);
+        }
         sales.extend(view.sales_of(own, &catalogue, exchange.as_ref()).into_iter().map(|sale| (at, sale)));
     }
     Ok(sales)

@@ -39,7 +39,11 @@ pub(in crate::billing) fn with_liabilities(
 
 /// Adds the postings to documents that are issued together. They state the balances `before` as their start, and
 /// `others` has everything else that was posted. `None` on overflow.
-pub(super) fn post_liabilities(documents: &mut [BillBody], before: &Balances, others: &[&Balances]) -> Option<()> {
+pub(in crate::billing) fn post_liabilities(
+    documents: &mut [BillBody],
+    before: &Balances,
+    others: &[&Balances],
+) -> Option<()> {
     let current = documents.iter().filter(|body| body.machine > FIRST_MACHINE);
     let clauses: BTreeSet<Arc<str>> = current.flat_map(changed_prepayments).cloned().collect();
     let mut posted = Balances::new();

@@ -1,11 +1,12 @@
 //! Credits for charges on earlier bills: proration credits, annual rebates and credit notes.
 
+pub(super) mod already_refunded;
 pub(super) mod funders;
 pub(super) mod liability;
 pub mod paid_terms;
 pub(super) mod payments;
 pub mod refund;
-mod refunded_taxes;
+pub(super) mod refunded_taxes;
 pub mod return_stage;
 pub mod returned;
 pub(super) mod tallies;

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::returned::{PaidTax, ReturnedCharge};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Rate};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -126,7 +127,8 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<
     let overflow = || FoldError::Overflow { what: "the tax on proration credits and rebates".to_owned() };
     for ReturnedCharge { service, amount, taxes, .. } in std::mem::take(&mut draft.returned) {
         let included = Rate(taxes.iter().map(|tax| (-tax.share.0).max(0)).sum());
-        for tax in taxes {
+        // A share of zero is left by a rate that a further bill has replaced. Machine version 2 printed it.
+        for tax in taxes.into_iter().filter(|tax| !tax.share.is_zero() || input.machine < THIRD_MACHINE) {
             let base = bases.entry((tax, service.clone(), included)).or_default();
             *base = base.checked_sub(amount).ok_or_else(overflow)?;
         }

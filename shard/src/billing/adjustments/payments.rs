@@ -81,8 +81,7 @@ impl<'a> PaymentNotes<'a> {
             ChargeReason::Returned => None,
             ChargeReason::Fee => Some(PaidCharge::Item(item)),
             ChargeReason::Counted | ChargeReason::Subscribed | ChargeReason::Home => {
-                let price = used.yearly_price(self.input.catalogue)?;
-                (!self.input.without_history).then_some(PaidCharge::Pool(price))
+                used.yearly_price(self.input.catalogue).map(PaidCharge::Pool)
             }
         }
     }

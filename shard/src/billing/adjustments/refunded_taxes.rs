@@ -17,7 +17,7 @@ type Balances = BTreeMap<BalanceKey, Money>;
 /// A part of what refunds have paid back, before taxes, and the base of each tax that went back with it. Every step is
 /// `None` on overflow.
 #[derive(Default)]
-pub(super) struct RefundedTaxes {
+pub(in crate::billing) struct RefundedTaxes {
     pub amount: Money,
     pub bases: BTreeMap<PaidTax, Money>,
 }

@@ -2,11 +2,11 @@
 //! costs less by now. It comes back as it was paid: to a credit or a prepayment what these had paid, the rest in money,
 //! without what refunds paid back before. What was paid is noted in `payments.rs`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use super::already_refunded::{ALREADY_REFUNDED, PostedBalances};
 use super::funders::refill_stage;
 use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
-use super::refund::{ALREADY_REFUNDED, PostedBalances};
 use super::refunded_taxes::RefundedTaxes;
 use super::returned::{EarlierPayment, ReturnedCharge, ReturnedPart, Successor};
 use crate::base::id::{AccountId, ClauseId};
@@ -70,24 +70,32 @@ pub(in crate::billing) fn add(charges: &mut ReturnedLines, item: usize, source: 
 /// What refunds had paid back of all that comes back in the cycle, by their balances. `None` on overflow.
 fn already_refunded(input: &FoldInput<'_>, parts: &[ReturnedPart<'_>]) -> Option<BTreeMap<BalanceKey, Money>> {
     let posted = PostedBalances { before: &input.balances, later: &input.drawn_later, own: &input.drawn };
-    let mut returned: BTreeMap<BalanceKey, (Money, Money)> = BTreeMap::new();
-    let mut payments = BTreeSet::new();
+    let mut payments: BTreeMap<&BalanceKey, (Money, Money)> = BTreeMap::new();
     for ReturnedPart { payment, amount, successor, .. } in parts.iter().filter(|part| part.payment.by.is_none()) {
         // A fee for the same whole period has the same balance, which then does not show what earlier bills met.
-        let refunded = payment.balance.refunded();
-        let is_shown = successor.as_ref().is_none_or(|own| own.refunded != refunded);
-        let is_first = payments.insert(&payment.balance);
-        let (back, given) = returned.entry(refunded).or_default();
+        let is_shown = successor.as_ref().is_none_or(|next| next.refunded != payment.balance.refunded());
+        let given = if is_shown { posted.given_back(&payment.balance) } else { Money::ZERO };
+        let (back, _) = payments.entry(&payment.balance).or_insert((Money::ZERO, given));
         *back = back.checked_add(*amount)?;
-        if is_shown && is_first {
-            *given = given.checked_add(posted.given_back(&payment.balance))?;
-        }
+    }
+
+    // A payment's own credit notes come first. Older releases posted them for several payments together.
+    let (mut credited, mut returned) = (Vec::new(), BTreeMap::<BalanceKey, (Money, Money)>::new());
+    for (payment, (back, given)) in payments {
+        let key = payment.credited();
+        let all = checked_sum([posted.before, posted.later].iter().filter_map(|balances| balances.get(&key).copied()))?;
+        let met =
+            input.catalogue.rounding.of_line(posted.refunded_of(&key, (back, given))?.min(all.max(Money::ZERO)))?;
+        let shared = returned.entry(payment.refunded()).or_default();
+        shared.0 = shared.0.checked_add(back.checked_sub(met)?)?;
+        shared.1 = shared.1.checked_add(given.checked_sub(posted.given_back(&key))?)?;
+        credited.push(Some((key, met)));
     }
     let refunded = |(key, sums): (BalanceKey, (Money, Money))| {
         let refunded = input.catalogue.rounding.of_line(posted.refunded_of(&key, sums)?)?;
         Some((key, refunded))
     };
-    returned.into_iter().map(refunded).collect()
+    returned.into_iter().map(refunded).chain(credited).collect()
 }
 
 /// Makes lines and postings of what comes back. Every step is `None` on overflow.
@@ -157,14 +165,12 @@ impl<'a> ReturnStage<'_, 'a> {
     ) -> Option<()> {
         let EarlierPayment { payer, balance, .. } = payment;
         let (input, used) = (self.input, self.used);
-        let left = self.refunded.entry(balance.refunded()).or_default();
-        let met = back.min(*left);
-        *left = left.checked_sub(met)?;
-        self.take_off(payer, balance.refunded(), met);
+        let credited = self.set_off(payer, balance.credited(), back)?;
+        let met = self.set_off(payer, balance.refunded(), back.checked_sub(credited)?)?;
         self.take_off(payer, balance.clone(), back);
 
         let service = item.map_or("", |item| &used[item].series.dimensions.service);
-        let refunded = self.keep_refunded(payment, service, met, successor)?;
+        let refunded = self.keep_refunded(payment, service, met, successor)?.checked_add(credited)?;
         self.settle(item, ReturnsTo { stage: Stage::Usage, clause: of, text: ALREADY_REFUNDED }, -back, refunded)?;
 
         // The rest is worth what was paid, and its taxes come with it.
@@ -180,6 +186,15 @@ impl<'a> ReturnStage<'_, 'a> {
         let taxes = taxes_of(terms, balance);
         self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes });
         Some(())
+    }
+
+    /// Uses up the credit notes of one balance, to at most `back`. Returns the amount used.
+    fn set_off(&mut self, payer: &'a AccountId, notes: BalanceKey, back: Money) -> Option<Money> {
+        let left = self.refunded.entry(notes.clone()).or_default();
+        let met = back.min(*left);
+        *left = left.checked_sub(met)?;
+        self.take_off(payer, notes, met);
+        Some(met)
     }
 
     /// Answers what is kept of the refunds that a payment has `met`; the rest passes to the fee that takes its place.

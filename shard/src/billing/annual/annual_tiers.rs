@@ -25,7 +25,7 @@ use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::pool::SplitKey;
 
 /// Whose pool of a price's is meant: a payer's, or that of all together.
-fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
+pub(super) fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
     price.split_by.0.contains(&SplitKey::Payer).then_some(payer)
 }
 

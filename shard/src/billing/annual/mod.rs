@@ -1,6 +1,7 @@
 //! Tiers and commitments that accumulate over a contract year.
 
 pub(super) mod annual_tiers;
+mod repriced_months;
 mod year_cost;
 pub mod year_ladders;
 pub mod year_terms;

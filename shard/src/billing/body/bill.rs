@@ -121,6 +121,8 @@ pub struct Difference {
     pub interim: bool,
     /// Body hashes of the earlier bills, oldest first.
     pub earlier: Vec<[u8; 32]>,
+    /// The machine version that applied the credit notes, if it is newer than the one that rated the cycle.
+    pub credit_rules: Option<u32>,
 }
 
 /// The bill that a refund pays back of.
@@ -443,6 +445,11 @@ impl BillBody {
     /// Whether this is the credit note of a void: the bill that `refund` names, with every amount negated.
     pub fn is_void(&self) -> bool {
         self.refund.is_some() && self.difference.is_some()
+    }
+
+    /// The machine version whose rules applied credit notes to this document.
+    pub fn credit_rules(&self) -> u32 {
+        self.difference.as_ref().and_then(|difference| difference.credit_rules).unwrap_or(self.machine)
     }
 
     /// The currency of lines and exact total.

@@ -80,6 +80,7 @@ impl Reader<'_> {
         let difference = match &wire.difference {
             Some(own) => Some(Difference {
                 interim: own.interim,
+                credit_rules: own.credit_rules,
                 earlier: own.earlier.iter().map(|bytes| hash(bytes)).collect::<Result<_, _>>()?,
             }),
             None => None,

@@ -72,7 +72,11 @@ impl Encoder {
         put_version(bytes, body::CATALOGUE, catalogue, bill.catalogue.effective, &bill.catalogue.hash);
         if let Some(difference) = &bill.difference {
             let earlier = difference.earlier.iter().map(|hash| hash.to_vec()).collect();
-            message::encode(body::DIFFERENCE, &wire::Difference { interim: difference.interim, earlier }, bytes);
+            message::encode(
+                body::DIFFERENCE,
+                &wire::Difference { interim: difference.interim, earlier, credit_rules: difference.credit_rules },
+                bytes,
+            );
         }
         append(bytes, [&layout.dimensions.bytes, &dimensions.section.bytes, &layout.items]);
         let mut names = Unpacker(&layout.pools);

@@ -188,6 +188,8 @@ pub struct Difference {
     pub interim: bool,
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub earlier: Vec<Vec<u8>>,
+    #[prost(uint32, optional, tag = "3")]
+    pub credit_rules: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

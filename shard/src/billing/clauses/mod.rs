@@ -4,6 +4,7 @@ pub(super) mod charge_names;
 pub mod deficit;
 pub mod derived;
 mod refunded_prepayment;
+mod settled_amounts;
 pub mod stage;
 pub mod stage_amount;
 pub mod stage_charge;

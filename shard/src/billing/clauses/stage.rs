@@ -96,14 +96,17 @@ impl<'a> Terms<'a> {
                 Mechanism::PercentFee(fee) => self.percent_fee(clause, fee, drafts)?,
                 Mechanism::Fee(fee) => self.fee(clause, fee, drafts)?,
                 Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts)?,
-                Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts)?,
+                Mechanism::Minimum(limit) => {
+                    self.minimum(clause, limit, drafts)?;
+                    self.restore_minimums((clause, limit), drafts)?;
+                }
                 Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts)?,
                 Mechanism::Tax(tax) => self.tax((clause, tax), drafts, names)?,
                 // What a bill's total comes to elsewhere is up to the last stage.
                 Mechanism::Currency(_) => {}
             }
         }
-        Ok(())
+        if stage == Stage::PrivateRates { self.limit_surcharges(drafts) } else { Ok(()) }
     }
 
     /// Replaces the amounts of paid slices by the private rate's. What a payer's accounts have of one slice is compared
@@ -154,6 +157,9 @@ impl<'a> Terms<'a> {
                     (0..drafts[index].items.len()).map(|item| Some((item, covered(clause, &drafts[index], item)?)));
                 bases.extend(fees.collect::<Option<Vec<_>>>().ok_or_else(|| overflow(clause))?);
                 bases.sort_unstable();
+            }
+            if let Some(earlier) = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first() {
+                self.limit_coupon(clause, earlier, &drafts[index], &mut bases);
             }
             self.take_share(clause, (percent.share, percent.base), bases, &mut drafts[index])?;
         }

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::settled_amounts::Ceilings;
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, checked_sum};
-use crate::billing::draft::{Draft, ItemIndex, Terms, change_of};
+use crate::billing::draft::{Draft, ItemIndex, Terms, change_of, take_parts};
 use crate::billing::input::FoldError;
 use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -123,7 +124,9 @@ impl<'a> Terms<'a> {
             if off <= Money::ZERO {
                 continue;
             }
-            let parts = self.take_off(clause, fixed.lasting, off, &indexes, drafts)?;
+            let nets = Vec::from_iter(indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0));
+            let parts = self.divided_within(off, (&indexes, &nets), &self.ceilings(clause, (&indexes, drafts), None));
+            let parts = take_parts(clause, fixed.lasting, parts, &indexes, drafts)?;
             for ((draft, _), part) in indexes.iter().zip(parts).filter(|_| fixed.lasting) {
                 drafts[*draft].draw(&balance, before, part).ok_or_else(overflow)?;
             }
@@ -187,11 +190,15 @@ impl<'a> Terms<'a> {
         // Pay the charges in the credit's order until it runs out.
         let order = credit.order(&eligible).ok_or_else(overflow)?;
         let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
+        let ceilings = self.ceilings(clause, (&indexes, drafts), None);
         for index in order {
             let (position, net) = (indexes[index], eligible[index].net);
-            let part = net.min(left);
-            if part.is_zero() {
+            if left.is_zero() {
                 break;
+            }
+            let part = Money(ceilings.limit(&position, net.min(left).0));
+            if part.is_zero() {
+                continue;
             }
             left = left.checked_sub(part).ok_or_else(overflow)?;
             lines.push((position, DerivedLine { base: net, drawn: true, amount: -part, ..DerivedLine::default() }));
@@ -244,7 +251,6 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
-        let before = self.used_of(&balance);
         let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
         let whole = self.topped_up(&balance, prepayment.amount);
         let refunded = self.refunded_of_purchase(&purchase, &balance, whole);
@@ -252,26 +258,49 @@ impl<'a> Terms<'a> {
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
 
-        // One settlement covers the open charges of all bills.
+        // The oldest money pays first. A top-up skips the amounts that were invoiced before it.
         let group: Vec<usize> = (0..drafts.len()).collect();
         let indexes = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
-        let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
-        let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
-        let (settled, drawn) =
-            prepayment.settle(total, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow)?;
-        let drawn = drawn.min(settled);
+        let (mut drawn, mut rest, mut invoiced) = (Money::ZERO, left.max(Money::ZERO), None);
+        for next in self.contract.invoiced.of(clause.id.as_str(), self.cycle).iter().map(Some).chain([None]) {
+            let newer = next.map_or(Money::ZERO, |next| self.round_down(next.topped_up_since).min(rest));
+            let ceilings = self.ceilings(clause, (&indexes, drafts), invoiced);
+            drawn.0 +=
+                self.draw_prepayment((clause, prepayment), Money(rest.0 - newer.0), (&indexes, &ceilings), drafts)?.0;
+            (rest, invoiced) = (newer, next.map(|next| &next.invoiced));
+        }
+
         let postings = self.refunded_use_postings(&purchase, &balance, drawn).ok_or_else(overflow)?;
         for (key, amount) in postings.into_iter().filter(|(_, amount)| !amount.is_zero()) {
             let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
             drafts[index].draw(&key, self.used_of(&key), amount).ok_or_else(overflow)?;
         }
-        if settled.is_zero() {
-            return self.charge_missing(clause, (&balance, bought), buyer, drafts);
-        }
+        self.charge_missing(clause, (&balance, bought), buyer, drafts)
+    }
 
-        // The items share the settlement in proportion to their charges.
-        let charges = self.divided(settled, &nets);
-        let paid = self.divided(drawn, &charges);
+    /// Settles some items of all bills together, in proportion to their charges. Returns the amount drawn of `left`.
+    fn draw_prepayment(
+        &self,
+        (clause, prepayment): (&Clause, &Prepayment),
+        left: Money,
+        (indexes, ceilings): (&[ItemIndex], &Ceilings),
+        drafts: &mut [Draft<'_>],
+    ) -> Result<Money, FoldError> {
+        let overflow = || overflow(clause);
+        let settle =
+            |net| prepayment.settle(net, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow);
+        let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+        let (most, drawn) = settle(checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?)?;
+        if most.is_zero() {
+            return Ok(most);
+        }
+        let charges = self.divided_within(most, (indexes, &nets), ceilings);
+        let settled = Money(charges.iter().sum());
+        let drawn = if settled < most { settle(settled)?.1 } else { drawn }.min(settled);
+
+        let (balance, paid) =
+            (BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str()), self.divided(drawn, &charges));
+        let before = self.used_of(&balance);
         for ((index, charge), paid) in indexes.iter().zip(charges).zip(paid) {
             let draft = &mut drafts[index.0];
             let base = Money(charge);
@@ -284,7 +313,7 @@ impl<'a> Terms<'a> {
             }
             draft.draw(&balance, before, Money(paid)).ok_or_else(overflow)?;
         }
-        self.charge_missing(clause, (&balance, bought), buyer, drafts)
+        Ok(drawn)
     }
 
     /// The discount that comes with a commitment, as long as something is committed.

@@ -8,8 +8,8 @@ use crate::base::id::AccountId;
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::time::Period;
 use crate::base::wide::power_of_ten;
+use crate::billing::adjustments::already_refunded::{ALREADY_REFUNDED, PostedBalances};
 use crate::billing::adjustments::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
-use crate::billing::adjustments::refund::{ALREADY_REFUNDED, PostedBalances};
 use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::Line;
 use crate::billing::draft::{Charge, Draft, Terms};
@@ -284,6 +284,7 @@ impl<'a> Terms<'a> {
                 let index = Draft::index_of(payer, drafts);
                 drafts[index].charge(payer, &limit.service, &clause.id, line)?;
             }
+            self.note_minimum((clause, limit), -missing, &group, drafts).ok_or_else(overflow)?;
             if limit.carries_over {
                 self.carry_over(clause, payer, missing, drafts)?;
             }

@@ -24,7 +24,18 @@ impl IssuedBill {
         match run.map(|run| &run.cause) {
             Some(Cause::Void(void)) if self.payer != void.payer => Kind::Correction,
             Some(Cause::Void(void)) if void.cancelled_by(self.number).is_some() => Kind::Void,
+            Some(Cause::Void(void)) if self.number > void.new_bill() => Kind::Refund,
             _ => run.map_or(Kind::Anniversary, BillingRun::kind),
+        }
+    }
+
+    /// The position of the document that it credits or cancels.
+    pub(crate) fn reverses(&self, run: Option<&BillingRun>) -> Option<u64> {
+        match (&run?.cause, self.kind(run)) {
+            (Cause::Refund(refund), _) => Some(refund.number),
+            (Cause::Void(void), Kind::Void) => void.cancelled_by(self.number),
+            (Cause::Void(void), Kind::Refund) => Some(void.new_bill()),
+            _ => None,
         }
     }
 }
@@ -35,7 +46,7 @@ impl Cycles {
     pub fn bills_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
         let off_cycle = move |interim: bool| {
             let off_cycle = self.off_cycle_of(cycle).filter(move |own_run| own_run.run.interim == interim);
-            off_cycle.filter(|own_run| own_run.run.kind() != Kind::Refund).flat_map(with_run)
+            off_cycle.flat_map(with_run).filter(|(run, bill)| bill.kind(*run) != Kind::Refund)
         };
         let closed = match self.find(cycle).map(|cut| &cut.phase) {
             Some(Phase::Issued { bills, .. }) => bills.as_slice(),
@@ -46,7 +57,7 @@ impl Cycles {
 
     /// The refunds of a cycle's bills, oldest first.
     pub fn refunds_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
-        self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() == Kind::Refund).flat_map(with_run)
+        self.off_cycle_of(cycle).flat_map(with_run).filter(|(run, bill)| bill.kind(*run) == Kind::Refund)
     }
 
     pub fn off_cycle_of(&self, cycle: CycleId) -> impl Iterator<Item = &OffCycleBills> {
@@ -67,7 +78,10 @@ impl Cycles {
     /// The body hashes of the bills that the run in progress voids, oldest first.
     pub fn bills_being_voided(&self) -> Vec<Hash> {
         let Some(BillingRun { cycle, cause: Cause::Void(void), .. }) = &self.run else { return Vec::new() };
-        self.bills_of(*cycle).filter(|(_, bill)| void.cancels(bill.key())).map(|(_, bill)| bill.body_hash).collect()
+        let documents = self.bills_of(*cycle).chain(self.refunds_of(*cycle)).map(|(_, bill)| bill);
+        let mut voided = Vec::from_iter(documents.filter(|bill| void.cancels(bill.key())));
+        voided.sort_by_key(|bill| bill.number);
+        voided.into_iter().map(|bill| bill.body_hash).collect()
     }
 
     /// The keys of a cycle's bills that were voided.

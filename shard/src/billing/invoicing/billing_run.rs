@@ -232,9 +232,13 @@ impl Cycles {
             );
             return Err(Refusal::new(Reason::CycleClosed, detail));
         };
-        // The credit notes of a void come first, and their payer may have a further bill.
-        let credit_notes = if let Cause::Void(void) = &run.cause { void.cancelled.len() } else { 0 };
-        check_bills(result.cycle, result.bills.get(credit_notes..).unwrap_or_default())?;
+        // A void has its cancellations before the bills, and its reissued credit notes behind them.
+        let mut rated = result.bills;
+        if let Cause::Void(void) = &run.cause {
+            rated = rated.get(void.cancelled.len()..).unwrap_or_default();
+            rated = &rated[..rated.len() - rated.iter().filter(|bill| bill.payer == void.payer).skip(1).count()];
+        }
+        check_bills(result.cycle, rated)?;
 
         // Later corrections are differences to these bills, so they must be rated with the same documents.
         let changes_inputs = run.cause.takes_late_usage() && !result.bills.is_empty();
@@ -415,7 +419,7 @@ mod tests {
             machine: 1,
             is_shadow: false,
         };
-        BillingRun { cycle: cycle(of), index, at: Timestamp(index as i64), interim, cause, inputs }
+        BillingRun { cycle: cycle(of), index, at: Timestamp(index as i64), interim, cause, inputs, credit_rules: None }
     }
 
     fn changed(result: Result<Step<BillingRun>, Refusal>) -> Result<bool, Reason> {

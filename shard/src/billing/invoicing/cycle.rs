@@ -158,6 +158,8 @@ pub struct BillingRun {
     pub interim: bool,
     pub cause: Cause,
     pub inputs: Inputs,
+    /// The machine version that applies the cycle's credit notes, if it is newer than that of the inputs.
+    pub credit_rules: Option<u32>,
 }
 
 impl BillingRun {

@@ -7,21 +7,25 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
 use crate::billing::adjustments::liability::with_liabilities;
-use crate::billing::adjustments::refund::{add_moves, add_moves_by_seller, set_off};
+use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
     Source, Tier, UnpricedReason, UnpricedUsage, drawn,
 };
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{FoldError, FoldInput};
+use crate::billing::open_items::invoiced::credited_amounts;
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
 use crate::usage::series::SeriesKey;
+
+pub use crate::billing::adjustments::refund::after_refunds;
 
 /// What makes lines of several bills the same charge.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -191,7 +195,7 @@ pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody
 /// Answers the hash of an earlier bill's body.
 type HashOf<'a> = &'a dyn Fn(&BillBody) -> Hash;
 
-fn hash_of(body: &BillBody) -> Hash {
+pub(super) fn hash_of(body: &BillBody) -> Hash {
     body_hash(&encode(body))
 }
 
@@ -201,14 +205,25 @@ pub(crate) fn further_with_hashes(
     bodies: Vec<BillBody>,
     (earlier, hash_of): (&[BillBody], HashOf<'_>),
 ) -> Result<Vec<BillBody>, FoldError> {
+    let mut bills = differences(input, bodies, (earlier, hash_of))?;
+    limit_bills(input, &mut bills, (earlier, &[]), input.machine)?;
+    with_liabilities(input, bills)
+}
+
+/// The same before credit notes are applied.
+pub(super) fn differences(
+    input: &FoldInput<'_>,
+    bodies: Vec<BillBody>,
+    (earlier, hash_of): (&[BillBody], HashOf<'_>),
+) -> Result<Vec<BillBody>, FoldError> {
     if earlier.is_empty() && bodies.is_sorted_by(|one, next| one.payer < next.payer) {
-        return with_liabilities(input, bodies);
+        return Ok(bodies);
     }
-    let (mut bills, mut refunds) = (BillsByPayer::new(), BillsByPayer::new());
-    for own in earlier {
-        let of_payer = if own.refund.is_some() { &mut refunds } else { &mut bills };
-        of_payer.entry(&own.payer).or_default().push(own);
-    }
+    let mut bills = BillsByPayer::new();
+    earlier
+        .iter()
+        .filter(|body| body.refund.is_none())
+        .for_each(|bill| bills.entry(&bill.payer).or_default().push(bill));
 
     // Usage that was billed and then taken back altogether leaves no bill, but what was booked has to be taken back.
     let mut now = bodies;
@@ -225,50 +240,15 @@ pub(crate) fn further_with_hashes(
         for own in &mut further.balances {
             own.before = input.balances.get(&own.key).copied().unwrap_or_default();
         }
-        if let Some(refunds) = refunds.get(&body.payer) {
-            let overflow = || FoldError::Overflow { what: format!("the amount due from payer {}", body.payer) };
-            let payable = beside_refunds(&further, billed, refunds).ok_or_else(overflow)?;
-            further.already_refunded = payable.checked_sub(further.payable).ok_or_else(overflow)?;
-            further.payable = payable;
-            if further.machine > FIRST_MACHINE {
-                let (earlier, catalogue) = ([&billed[..], refunds].concat(), input.catalogue);
-                let items = || earlier.iter().copied().chain([&further]).flat_map(|own| &own.items);
-                if catalogue.has_sellers() && items().any(|item| catalogue.seller_of(&item.series.service).is_some()) {
-                    add_moves_by_seller(&mut further, &earlier, catalogue);
-                } else {
-                    add_moves(&mut further, &earlier);
-                }
-            }
-        }
         Ok(further)
     };
-    with_liabilities(input, now.into_iter().map(add).collect::<Result<_, _>>()?)
+    now.into_iter().map(add).collect()
 }
 
 /// Whether a body is issued: a difference that changes nothing is not. A balance for later bills is never lost,
 /// also where nothing is charged.
 pub(crate) fn is_issued(body: &BillBody) -> bool {
     body.difference.is_none() || !body.lines.is_empty() || !body.balances.is_empty()
-}
-
-/// What a payer has to pay so that all bills and refunds of the cycle come to what it costs without what was refunded,
-/// and to no less than nothing, or than what it costs where that is below zero. `None` on overflow.
-fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) -> Option<Money> {
-    let refunded = checked_sum(refunds.iter().map(|refund| refund.payable))?;
-    let cost = checked_sum(billed.iter().map(|bill| bill.charged()))?.checked_add(body.payable)?;
-    let paid = checked_sum(billed.iter().map(|bill| bill.payable))?.checked_add(refunded)?;
-
-    // Charges that a proration credit has paid can be refunded too.
-    let set_offs =
-        billed.iter().filter(|_| refunds.iter().any(|own| own.machine > FIRST_MACHINE)).map(|bill| set_off(bill));
-    let set_off = checked_sum(set_offs.collect::<Option<Vec<Money>>>()?)?;
-    after_refunds(cost.checked_add(set_off)?, refunded)?.checked_sub(set_off)?.checked_sub(paid)
-}
-
-/// What a payer pays in all for a cycle that costs so much, where its refunds come to `refunded`, zero or less.
-/// `None` on overflow.
-pub fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
-    Some(cost.checked_add(refunded)?.max(cost.min(Money::ZERO)))
 }
 
 /// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.
@@ -278,7 +258,8 @@ pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
     }
     let cycle = input.cycle;
     let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
-    FoldInput { settled, drawn, ..input }
+    let of_cycle = billed.iter().filter(|body| body.cycle == cycle && input.machine >= THIRD_MACHINE);
+    FoldInput { settled, drawn, credited: credited_amounts(of_cycle), ..input }
 }
 
 /// How the first bills of a cycle were converted, by payer: later ones are converted alike.
@@ -356,7 +337,11 @@ fn subtract(
 
     let unpriced = unpriced(now, earlier).ok_or_else(overflow)?;
     let body = BillBody {
-        difference: Some(Difference { interim, earlier: earlier.iter().map(|body| hash_of(body)).collect() }),
+        difference: Some(Difference {
+            interim,
+            earlier: earlier.iter().map(|body| hash_of(body)).collect(),
+            credit_rules: None,
+        }),
         items,
         pools: Vec::new(),
         lines,

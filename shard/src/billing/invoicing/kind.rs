@@ -120,7 +120,7 @@ pub struct Void {
     pub contract: Option<Vec<u8>>,
     /// Rates a closed cycle with the newest catalogue version instead of its own.
     pub latest_catalogue: bool,
-    /// The positions of all bills that are cancelled, ascending. Set when the run starts.
+    /// The positions of all bills and credit notes that are cancelled, ascending. Set when the run starts.
     pub cancelled: Vec<u64>,
     /// The position of the first credit note. There is one for each cancelled bill. Set when the run starts.
     pub credit_note: u64,
@@ -146,6 +146,11 @@ impl Void {
     /// Whether the run cancels a bill, given by its payer and position.
     pub fn cancels(&self, (payer, number): (&AccountId, u64)) -> bool {
         *payer == self.payer && self.cancelled.binary_search(&number).is_ok()
+    }
+
+    /// The position of the bill that replaces the cancelled ones. The reissued credit notes follow it.
+    pub fn new_bill(&self) -> u64 {
+        self.credit_note + self.cancelled.len() as u64
     }
 
     /// The bill that the payer's document at a position cancels, if that is one of the run's credit notes.

@@ -10,6 +10,7 @@ pub mod history;
 pub mod kind;
 pub mod one_off;
 mod requests;
+pub(crate) mod run_documents;
 pub mod unbillable;
 pub mod void;
 

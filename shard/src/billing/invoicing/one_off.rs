@@ -83,10 +83,20 @@ impl OneOff {
     pub fn invoice(&self, input: &FoldInput<'_>) -> Result<BillBody, String> {
         let real = input.contract.filter(|own| own.is_in_force(input.cycle));
         let contract = self.contract(input, real)?;
-        let (counters, balances, drawn_later, drawn, settled) = Default::default();
+        let (counters, balances, drawn_later, drawn, credited, settled) = Default::default();
         let (contract, year_terms, interim) = (Some(&contract), &[][..], true);
-        let input =
-            FoldInput { contract, counters, balances, drawn_later, drawn, settled, year_terms, interim, ..*input };
+        let input = FoldInput {
+            contract,
+            counters,
+            balances,
+            drawn_later,
+            drawn,
+            credited,
+            settled,
+            year_terms,
+            interim,
+            ..*input
+        };
         let bodies = fold(&input).map_err(|error| error.to_string())?;
         let body = bodies.into_iter().find(|body| body.payer == self.payer && body.payable > Money::ZERO);
         let mut body = body.ok_or("the invoice's total must be above zero; to credit a bill, use 'bills refund'")?;

@@ -2,6 +2,7 @@
 
 use super::cycle::{BillingRun, Cycles, Inputs, IssuedBill};
 use super::kind::{Cause, Kind, OneOff, REFUND_TEXT_MAX, Refund, Void};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, SCALE};
 use crate::base::refusal::{Reason, Refusal};
@@ -111,13 +112,16 @@ impl Cycles {
     pub(crate) fn complete_void(
         &self,
         cycle: CycleId,
-        void: &Void,
+        (void, machine): (&Void, u32),
         has_other_tax: &mut dyn FnMut(&Inputs) -> bool,
     ) -> Result<Void, Refusal> {
         let (run, bill) = self.creditable(cycle, (&void.payer, void.number))?;
         check_text("reason", &void.reason)?;
-        let related = self.related_documents(cycle, (run, bill));
-        if let Some((_, refund)) = related.iter().find(|(run, own)| own.kind(*run) == Kind::Refund) {
+        let (notes, related): (Vec<_>, Vec<_>) = self
+            .related_documents(cycle, (run, bill))
+            .into_iter()
+            .partition(|(run, other)| other.kind(*run) == Kind::Refund);
+        if let Some((_, refund)) = notes.first().filter(|_| machine < THIRD_MACHINE) {
             let detail = format!(
                 "{} cannot be voided, because credit note {} has already reversed charges of {cycle}; credit the rest \
                  with 'bills refund', and bill the right amount with 'bills create'",
@@ -137,6 +141,8 @@ impl Cycles {
         if !cancelled.iter().any(is_outdated) {
             cancelled.truncate(1);
         }
+        let numbers = Vec::from_iter(cancelled.iter().map(|(_, bill)| Some(bill.number)));
+        cancelled.extend(notes.into_iter().filter(|(run, note)| numbers.contains(&note.reverses(*run))));
         cancelled.sort_by_key(|(_, own)| own.number);
 
         let replacement = match bill.kind(run) {

@@ -4,12 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::subscribed_fee::{SubscribedFee, Taker};
 use crate::account::tree::Account;
-use crate::base::id::{AccountId, GroupName, SkuId};
-use crate::base::money::{Money, RATE_SCALE, Rate, SCALE, checked_sum};
+use crate::base::id::{AccountId, GroupName};
+use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
 use crate::base::time::{Period, Timestamp};
-use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
-use crate::billing::adjustments::returned::{EarlierPayment, ReturnedPart, Successor};
+use crate::base::wide::power_of_ten;
+use crate::billing::adjustments::refund::successor;
+use crate::billing::adjustments::returned::{EarlierPayment, ReturnedPart};
 use crate::billing::adjustments::tallies::Tallies;
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::body::bill::Source;
@@ -17,21 +19,13 @@ use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::rating::rating_input::IdleSeries;
 use crate::billing::rating::usage_stage::{ChargePart, ChargeReason, PricedSeries};
 use crate::contract::balance::BalanceKey;
-use crate::contract::subscription::{ScheduledFee, SubscribedItem, Subscriber, Subscription};
+use crate::contract::subscription::{ScheduledFee, Subscriber, Subscription};
 use crate::contract::terms::Contract;
 use crate::pricing::active::Span;
-use crate::pricing::catalogue::{Fee, MeterIndex, SkuIndex};
-use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
+use crate::pricing::catalogue::{MeterIndex, SkuIndex};
+use crate::pricing::document_fee::{FeePeriod, Prorate};
 use crate::pricing::fee::FeePart;
 use crate::usage::series::SeriesKey;
-
-/// Who takes something in a cycle.
-#[derive(Clone, Copy)]
-struct Taker<'a> {
-    entry: &'a Account,
-    payer: &'a AccountId,
-    group: Option<&'a GroupName>,
-}
 
 /// Who a subscriber is in this cycle. `None` where the hierarchy does not have it.
 fn taker<'a>(input: &FoldInput<'a>, subscription: &'a Subscription) -> Option<Taker<'a>> {
@@ -250,47 +244,6 @@ pub(in crate::billing) fn fees<'a>(
         }
     }
     Ok(stage.fees)
-}
-
-/// What takes the place of a part that comes back, of which a payer gets `back`: what the fees of its plan that begin
-/// with it or later in the cycle charge ahead for that time. Both are compared at their list prices.
-fn successor(
-    input: &FoldInput<'_>,
-    of_plan: &[SubscribedFee<'_>],
-    returned: &FeePart,
-    (payer, back): (&AccountId, Money),
-) -> Option<Successor> {
-    let since = returned.part.from.max(input.period().from);
-    let is_new = |own: &&SubscribedFee<'_>| {
-        own.subscription.span.from >= since && own.fee.due == FeeDue::Advance && own.fee.period != FeePeriod::Once
-    };
-    let new = of_plan.iter().filter(is_new).filter(|own| own.taker.payer == payer).flat_map(|own| &own.parts);
-    let new: Vec<&FeePart> = new.filter(|part| part.of.from < returned.of.until).collect();
-    let last = new.iter().rfind(|part| part.amount > Money::ZERO)?;
-
-    let old = of_plan.iter().flat_map(|own| &own.parts).filter(|part| part.returned.is_some());
-    let (old, new) = (-checked_sum(old.map(|part| part.amount))?, checked_sum(new.iter().map(|part| part.amount))?);
-    let share = multiply_divide(back.0, new.0.clamp(0, old.0.max(1)), old.0.max(1), Rounding::Down)?;
-    let refunded = BalanceKey::paid_ahead("", last.part, payer, None).refunded();
-    Some(Successor { refunded, amount: input.catalogue.rounding.of_line(Money(share))?.min(back) })
-}
-
-/// A fee and who subscribes to it.
-struct SubscribedFee<'a> {
-    subscription: &'a Subscription,
-    id: SkuId,
-    fee: Fee,
-    taker: Taker<'a>,
-    /// What is due of it in the cycle.
-    parts: Vec<FeePart>,
-}
-
-impl SubscribedFee<'_> {
-    /// The subscription to a plan that it is a fee of. The fees of one follow each other in a contract.
-    fn plan(&self) -> Option<&str> {
-        let (plan, _) = self.subscription.id.as_str().rsplit_once('/')?;
-        matches!(self.subscription.what, SubscribedItem::PlanFee(_)).then_some(plan)
-    }
 }
 
 /// Why a series stands for a fee, whose it is, and when.

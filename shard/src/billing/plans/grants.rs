@@ -11,7 +11,7 @@ use crate::base::time::{Period, Timestamp};
 use crate::base::wide::{Rounding, divide};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document::Settle;
-use crate::contract::timeline::Phase;
+use crate::contract::timeline::{Phase, PhaseStatus};
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Allowance, SkuIndex};
 use crate::pricing::document_fee::FeePeriod;
@@ -30,6 +30,8 @@ pub struct Grant {
     /// When in the cycle it can be used, and for which SKUs.
     pub usable: Vec<(Period, BTreeSet<SkuIndex>)>,
     pub is_shared: bool,
+    /// Under `keep_included`: the times of changes, each with the units that earlier usage had without it.
+    pub before_changes: Vec<(Timestamp, Quantity)>,
 }
 
 impl Grant {
@@ -40,11 +42,22 @@ impl Grant {
 
     /// What earlier cycles have left of it. A later version of its plan may have let it last longer since.
     pub fn left(&self, balances: &BTreeMap<BalanceKey, Money>) -> Quantity {
-        let Some(own) = &self.balance else { return self.units };
+        Quantity(self.units.0.saturating_sub(self.used_before(balances)).max(0))
+    }
+
+    /// The units for usage that ends by a time, including those already used.
+    pub(in crate::billing) fn units_until(&self, end: Timestamp) -> Quantity {
+        self.before_changes
+            .iter()
+            .filter(|(change, _)| end <= *change)
+            .fold(self.units, |most, (_, units)| most.max(*units))
+    }
+
+    pub(in crate::billing) fn used_before(&self, balances: &BTreeMap<BalanceKey, Money>) -> i128 {
+        let Some(own) = &self.balance else { return 0 };
         let first = BalanceKey { period: Some(Period { until: self.life.from, ..self.life }), ..own.clone() };
         let last = BalanceKey { period: Some(Period { until: Timestamp::END, ..self.life }), ..own.clone() };
-        let used = balances.range(first..=last).fold(0, |sum: i128, (_, used)| sum.saturating_add(used.0));
-        Quantity(self.units.0.saturating_sub(used).max(0))
+        balances.range(first..=last).fold(0, |sum: i128, (_, used)| sum.saturating_add(used.0))
     }
 }
 
@@ -60,10 +73,18 @@ struct Share<'c> {
     sum: I256,
     /// The length of its period.
     length: i64,
+    /// The sum that it would have had without the change at each time.
+    before_changes: Vec<(Timestamp, I256)>,
 }
 
-/// The grants of a subscription that can be used in a cycle.
-pub(in crate::billing) fn grants(subscription: &ClauseId, phases: &[Phase<'_>], cycle: &Period) -> Vec<Grant> {
+/// The grants of a subscription that can be used in a cycle. `lowers_fees` tells whether the changes from a time on
+/// lower the fees of a period.
+pub(in crate::billing) fn grants(
+    subscription: &ClauseId,
+    phases: &[Phase<'_>],
+    cycle: &Period,
+    lowers_fees: &dyn Fn(Timestamp, &Period) -> bool,
+) -> Vec<Grant> {
     let mut shares: BTreeMap<(&PriceId, Timestamp), Share<'_>> = BTreeMap::new();
     let mut first_days: BTreeMap<&PriceId, Timestamp> = BTreeMap::new();
     let reach = phases.iter().flat_map(|phase| &phase.plan.allowances).map(|own| own.carry_over).max().unwrap_or(0);
@@ -83,7 +104,8 @@ pub(in crate::billing) fn grants(subscription: &ClauseId, phases: &[Phase<'_>], 
                 of.until.0 - of.from.0,
                 phase.anchor.boundary(allowance.period, of.until, allowance.carry_over as i32),
             );
-            let new = Share { allowance, lapses, first_day: time.from, sum: I256::ZERO, length };
+            let new =
+                Share { allowance, lapses, first_day: time.from, sum: I256::ZERO, length, before_changes: Vec::new() };
             let share = shares.entry((&allowance.name, of.from)).or_insert(new);
             (share.allowance, share.lapses) = (allowance, share.lapses.max(lapses).min(Timestamp::END));
             share.sum = match allowance.is_prorated {
@@ -93,6 +115,14 @@ pub(in crate::billing) fn grants(subscription: &ClauseId, phases: &[Phase<'_>], 
                 }
                 false => share.sum.max(whole * I256::from(share.length)),
             };
+
+            let is_cut_short = allowance.is_prorated && time.until < of.until && phase.status == PhaseStatus::Active;
+            if allowance.keep_included && is_cut_short && !lowers_fees(time.until, &of) {
+                let rest =
+                    whole * I256::from(share.length) * I256::from(of.until.0 - time.until.0) / I256::from(length);
+                // A monthly meter cannot split its usage at a change, but no usage follows an end.
+                share.before_changes.push((next.map_or(Timestamp::END, |_| time.until), share.sum + rest));
+            }
         }
     }
     let all = shares.into_iter().map(|((_, from), share)| grant(subscription, from, &share, phases, cycle));
@@ -119,7 +149,10 @@ fn periods<'p>(
 
 fn grant(subscription: &ClauseId, from: Timestamp, share: &Share<'_>, phases: &[Phase<'_>], cycle: &Period) -> Grant {
     let (allowance, life) = (share.allowance, Period { from: from.max(Timestamp::FIRST), until: share.lapses });
-    let units = divide(share.sum, I256::from(Quantity::ONE.0) * I256::from(share.length), Rounding::HalfUp);
+    let units = |sum| {
+        let units = divide(sum, I256::from(Quantity::ONE.0) * I256::from(share.length), Rounding::HalfUp);
+        Quantity(i128::try_from(units).unwrap_or(i128::MAX))
+    };
 
     // Any plan with an allowance of the same id goes on with the units.
     let reach = Period { from: share.first_day.max(cycle.from), until: life.until.min(cycle.until) };
@@ -141,11 +174,16 @@ fn grant(subscription: &ClauseId, from: Timestamp, share: &Share<'_>, phases: &[
             &format!("{subscription}:{}", allowance.name.as_str().replacen('/', ":", 1)),
         )
     });
-    let units = Quantity(i128::try_from(units).unwrap_or(i128::MAX));
     Grant {
         name: allowance.name.clone(),
         subscription: subscription.clone(),
-        units,
+        units: units(share.sum),
+        before_changes: share
+            .before_changes
+            .iter()
+            .filter(|(_, sum)| *sum > share.sum)
+            .map(|(change, sum)| (*change, units(*sum)))
+            .collect(),
         life,
         balance,
         usable,

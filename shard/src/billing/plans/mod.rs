@@ -6,3 +6,4 @@ mod plan_discounts;
 mod plan_fees;
 pub mod plan_purchases;
 pub mod plan_terms;
+pub(super) mod subscribed_fee;

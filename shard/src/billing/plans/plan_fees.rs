@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::ClauseId;
 use crate::base::money::Quantity;
-use crate::base::time::Timestamp;
+use crate::base::time::{Period, Timestamp};
 use crate::contract::document::Settle;
 use crate::contract::subscription::{ScheduledFee, SubscribedItem, Subscription};
 use crate::contract::timeline::{Phase, PhaseStatus};
@@ -27,6 +27,37 @@ pub(in crate::billing) fn fees(own: &Subscription, phases: &[Phase<'_>]) -> Vec<
         at_once: own.at_once,
     };
     (1..).zip(all.fees).map(subscription).collect()
+}
+
+/// Whether a period's fees at list prices would be higher if the subscription had stayed as it was before a `change`.
+/// The subscriber belongs to the customer during the `active` spans.
+pub(super) fn lowers_fees(
+    subscription: &Subscription,
+    (phases, active): (&[Phase<'_>], &[Span]),
+    change: Timestamp,
+    period: &Period,
+) -> bool {
+    let cost = |phases: &[Phase<'_>], active: &[Span]| {
+        let mut sum = 0_i128;
+        for run in fees(subscription, phases) {
+            let SubscribedItem::PlanFee(fee) = &run.what else { continue };
+            for span in active.iter().filter_map(|span| span.and(&run.span)) {
+                let parts = fee.fee.due_in(period, fee.quantity, &run.schedule(fee, span), Timestamp::END, false);
+                sum = parts.iter().flatten().fold(sum, |sum, part| sum.saturating_add(part.amount.0));
+            }
+        }
+        sum
+    };
+    let mut unchanged = Vec::from_iter(phases.iter().copied().filter(|phase| phase.span.from < change));
+    let mut still_active = Vec::from_iter(active.iter().copied().filter(|span| span.from < change));
+    unchanged
+        .last_mut()
+        .map(|phase| &mut phase.span)
+        .into_iter()
+        .chain(still_active.last_mut())
+        .for_each(|span| span.to = None);
+    // Each prorated part is rounded in its last decimal.
+    cost(phases, active).saturating_add(2 * phases.len() as i128) < cost(&unchanged, &still_active)
 }
 
 /// The fees of the phases so far.

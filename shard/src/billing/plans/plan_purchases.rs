@@ -18,6 +18,15 @@ use crate::pricing::order::Stage;
 /// The purchase bills of a contract that bills a plan or a fee at once; `None` of any other. Machine version 1 billed a
 /// fee outside a plan without its discounts and taxes. `earlier` are the cycle's bills.
 pub fn plan_purchases(input: &FoldInput<'_>, earlier: &[BillBody]) -> Option<Result<Vec<BillBody>, FoldError>> {
+    purchases_with(input, earlier, &|bodies| further(input, bodies, earlier))
+}
+
+/// The same with another function to `subtract` the earlier bills.
+pub(in crate::billing) fn purchases_with(
+    input: &FoldInput<'_>,
+    earlier: &[BillBody],
+    subtract: &dyn Fn(Vec<BillBody>) -> Result<Vec<BillBody>, FoldError>,
+) -> Option<Result<Vec<BillBody>, FoldError>> {
     let contract = input.contract.filter(|own| own.is_in_force(input.cycle))?;
     let expanded = || expand(contract, input.catalogue, input.hierarchy, input.cycle).map(|(whole, _)| whole);
     let whole = match input.machine {
@@ -46,7 +55,7 @@ pub fn plan_purchases(input: &FoldInput<'_>, earlier: &[BillBody]) -> Option<Res
         Source::Clause { clause, .. } => line.stage == Stage::Fees && is_prepayment(&bought, clause),
         _ => false,
     };
-    let bills = all.and_then(|all| further(input, all, earlier));
+    let bills = all.and_then(subtract);
     Some(bills.map(|bills| bills.into_iter().filter(|body| body.lines.iter().any(is_bought)).collect()))
 }
 

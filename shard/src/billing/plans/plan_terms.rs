@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use super::grants::{Grant, grants};
 use super::plan_discounts::Discounts;
-use super::plan_fees::fees;
+use super::plan_fees::{fees, lowers_fees};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -75,7 +75,8 @@ pub fn expand(
         expanded.subscriptions.extend(fees);
 
         // Prices, allowances and discounts hold while the subscriber belongs to the customer.
-        let mut phases = in_force(phases, &contract.spans_in(own, account, hierarchy, cycle), &period);
+        let (all_phases, active) = (phases, contract.spans_in(own, account, hierarchy, cycle));
+        let mut phases = in_force(&all_phases, &active, &period);
         own_discounts.add_days(&phases);
         for phase in phases.iter_mut().filter(|phase| phase.status == PhaseStatus::Trial) {
             phase.plan = phase.plan.trial.as_deref().unwrap_or(phase.plan);
@@ -85,7 +86,9 @@ pub fn expand(
         expanded.subscriptions.extend(plans.iter().flat_map(|(time, plan)| minima(own, plan, time, catalogue)));
         discounts.extend((!own_discounts.is_empty()).then_some((own, own_discounts)));
         let first = terms.grants.len();
-        terms.grants.extend(grants(&own.id, &phases, &period));
+        terms.grants.extend(grants(&own.id, &phases, &period, &|change, of| {
+            lowers_fees(own, (&all_phases, &active), change, of)
+        }));
         terms.coverages.entry(account.id.clone()).or_default().push(Coverage {
             group: own.who.group().cloned(),
             plans: plans.into_iter().map(|(time, plan)| (time, plan.skus.clone())).collect(),
@@ -168,15 +171,17 @@ impl PlanTerms {
         let days = dated.iter().filter(|clause| clause.is_about(subject)).flat_map(|clause| &clause.days);
         let bounds = plans.map(|(time, _)| *time).chain(grants).flat_map(|time| [time.from, time.until]);
         let bounds = bounds.chain(days.flat_map(|span| [span.from, span.end()]));
+        let kept = self.grants_of(user).map(|at| &self.grants[at]).filter(|grant| grant.times_of(sku).next().is_some());
+        let bounds = bounds.chain(kept.flat_map(|grant| &grant.before_changes).map(|(change, _)| *change));
         Vec::from_iter(bounds.filter(|at| cycle.from < *at && *at < cycle.until).collect::<BTreeSet<_>>())
     }
 }
 
 /// The phases that count up to a cycle's end, within the times at which the subscription is `active`. Who has paid the
 /// difference has had the new phase since its period began.
-fn in_force<'c>(phases: Vec<Phase<'c>>, active: &[Span], cycle: &Period) -> Vec<Phase<'c>> {
+fn in_force<'c>(phases: &[Phase<'c>], active: &[Span], cycle: &Period) -> Vec<Phase<'c>> {
     let mut all: Vec<Phase<'c>> = Vec::with_capacity(phases.len());
-    for mut phase in phases {
+    for mut phase in phases.iter().copied() {
         if phase.settle == Settle::Difference && phase.span.from < cycle.until {
             phase.span.from = phase.since.max(phase.anchor.period(phase.plan.period, phase.span.from).from);
             let first = all.iter().find(|earlier| earlier.span.from == phase.span.from);

@@ -27,22 +27,26 @@ impl UsageStage<'_> {
         let mut order = Vec::from_iter(0..plans.grants.len());
         order.sort_by_key(|at| (plans.grants[*at].life.until, plans.grants[*at].usable[0].0.from));
         let first = self.charges.len();
+        let mut spent = Vec::from_iter(plans.grants.iter().map(|grant| grant.used_before(self.context.balances)));
         for users in &mut users {
-            order.iter().try_for_each(|at| self.use_grant(*at, std::mem::take(&mut users[*at])))?;
+            order.iter().try_for_each(|at| self.use_grant(*at, std::mem::take(&mut users[*at]), &mut spent[*at]))?;
         }
         self.merge(first, None, &plans.grants[0].name)
     }
 
     /// Earlier days come first, and series of the same days share what is left by their quantities.
-    fn use_grant(&mut self, at: usize, mut members: Members) -> Result<(), FoldError> {
+    fn use_grant(&mut self, at: usize, mut members: Members, spent: &mut i128) -> Result<(), FoldError> {
         let (grant, used) = (&self.context.plans.grants[at], self.used);
-        members.sort_by_key(|index| used[*index].time.from);
-        for some in members.chunk_by(|one, other| used[*one].time.from == used[*other].time.from) {
+        let turn = |index: &usize| (used[*index].time.from, grant.units_until(used[*index].time.until));
+        members.sort_by_key(turn);
+        for some in members.chunk_by(|one, other| turn(one) == turn(other)) {
             let (first, source) = (self.charges.len(), Source::FreePool { pool: grant.name.clone() });
-            self.give_free(self.grants_left[at], Attribution::Prorata, source, None, &Members::from_slice(some), None)?;
+            let left = Quantity(turn(&some[0]).1.0.saturating_sub(*spent).max(0));
+            self.give_free(left, Attribution::Prorata, source, None, &Members::from_slice(some), None)?;
             for charge in &self.charges[first..] {
                 let taken = charge.quantity.unwrap_or_default();
-                self.grants_left[at] = Quantity(self.grants_left[at].0 - taken);
+                self.grants_left[at] = Quantity((self.grants_left[at].0 - taken).max(0));
+                *spent += taken;
                 if let Some(balance) = grant.balance.clone() {
                     let before = self.context.balances.get(&balance).copied().unwrap_or_default();
                     self.draws.push(Draw { payer: used[charge.item].payer, balance, before, amount: Money(taken) });

@@ -1,8 +1,9 @@
-//! The bill writer for plain customers of machine version 1. It is frozen: pages of that version hold only the hashes
-//! of its bills, and a cluster closes with it until it is upgraded.
+//! The refunds and the bill writer for plain customers of machine version 1. They are frozen: pages of that version
+//! hold only the hashes of its bills, and a cluster uses this code until it is upgraded.
 
 mod memo;
 pub mod plain_bill;
 mod plain_codec;
 mod plain_items;
 mod plain_terms;
+pub(super) mod refund;

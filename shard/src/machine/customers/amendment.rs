@@ -5,17 +5,20 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::root_row::{ContractVersion, RootRow, governing};
+use super::timing_warnings::{early_coupon, first_paid_cycle, other_months};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
-use crate::billing::body::bill::FIRST_MACHINE;
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::open_items::invoiced::invoiced_amounts;
 use crate::contract::document::{ChangeDocument, ClauseDocument, ContractDocument, SubscriptionDocument};
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::subscription::Subscriber;
-use crate::contract::terms::{Clause, Contract};
+use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, CONTRACT_BYTES_MAX};
@@ -66,11 +69,12 @@ impl View {
         let catalogue = newest_catalogue(&catalogue_of)?;
         let (id, day) = request.add_to(&mut document)?;
         check_day(&row, id, day, row.next_effective(), document.until)?;
-        let amendment = row.amendment(&document, &catalogue_of)?;
+        let mut amendment = row.amendment(&document, &catalogue_of)?;
 
         let before = row.contracts.last().map(ContractVersion::compile).transpose()?;
         let [before, after] =
             [before.as_ref(), Some(&*amendment.contract)].map(|own| course(own, id, &catalogue, &row).1);
+        amendment.warnings.extend(other_months(&before, &after, (&catalogue, &row.hierarchy.calendar)));
         Ok(Amendment { effective: first_difference(&before, &after), ..amendment })
     }
 
@@ -82,6 +86,18 @@ impl View {
         &self,
         root: &AccountId,
         request: &GrantRequest,
+        current: CycleId,
+        blobs: &dyn Blobs,
+    ) -> Result<(Amendment, Clause), Refusal> {
+        self.grant_after(root, (request, &[]), current, blobs)
+    }
+
+    /// The same for a customer whose open cycles have some `documents`, which the grant must not rewrite.
+    #[doc(hidden)]
+    pub fn grant_after(
+        &self,
+        root: &AccountId,
+        (request, documents): (&GrantRequest, &[BillBody]),
         current: CycleId,
         blobs: &dyn Blobs,
     ) -> Result<(Amendment, Clause), Refusal> {
@@ -106,15 +122,48 @@ impl View {
         if is_new {
             check_grant_cycle(&row, first, can_wait, document.until)?;
         }
+        if is_new && self.machine >= THIRD_MACHINE && request.needs_invoices() {
+            let top_up = if let GrantRequest::TopUp { id, .. } = request { Some(id.as_str()) } else { None };
+            document.grants.record_invoiced((&id, top_up), &invoiced_amounts(documents), row.cycles.open);
+        }
         if document.clauses.len() > before.clauses.len() && row.cycles.balances.keys().any(|key| *key.of == *id) {
             let detail = format!("an earlier clause with the id {id} has left a balance; use a different id");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 
-        let amendment = row.amendment(&document, &catalogue_of)?;
+        let mut amendment = row.amendment(&document, &catalogue_of)?;
         let clause = amendment.contract.clauses.iter().find(|own| own.id.as_str() == id).cloned();
         let clause = clause.expect("a contract that compiles has the clause of every grant");
+        if is_new && matches!(clause.mechanism, Mechanism::Percent(_) | Mechanism::FixedDiscount(_)) {
+            amendment.warnings.extend(early_coupon(
+                &clause,
+                &amendment.contract,
+                (&catalogue, &row.hierarchy.calendar),
+            ));
+        }
         Ok((Amendment { effective: is_new.then(|| row.hierarchy.calendar.start(first)), ..amendment }, clause))
+    }
+
+    /// The cycle in which the coupon with this id starts if it waits for the customer's first charge.
+    #[doc(hidden)]
+    pub fn first_charge(&self, root: &AccountId, id: &str, blobs: &dyn Blobs) -> Result<CycleId, Refusal> {
+        let row = self.root(root)?.row();
+        if let Some(first) = row.newest_document().granted(id).and_then(|clause| clause.heading().effective) {
+            return Ok(first.first());
+        }
+        let (catalogue, contract) = (newest_catalogue(&self.version_lookup(&row, blobs))?, row.contracts.last());
+        let terms = (&*catalogue, &row.hierarchy.calendar);
+        let first = contract
+            .map(ContractVersion::compile)
+            .transpose()?
+            .and_then(|contract| first_paid_cycle(&contract, terms, row.cycles.open));
+        first.ok_or_else(|| {
+            let detail = format!(
+                "customer '{root}' has no paid plan, so the date of its first charge is not known; start the \
+                 subscription first, or set `effective` to a billing cycle"
+            );
+            Refusal::new(Reason::InvalidValue, detail)
+        })
     }
 
     fn version_lookup(&self, row: &RootRow, blobs: &dyn Blobs) -> impl Fn(CycleId) -> Option<Arc<Catalogue>> {

@@ -1,15 +1,12 @@
 //! Decides whether a prepayment is due for an automatic top-up. The top-up itself is an ordinary amendment.
 
-use std::collections::BTreeMap;
-
 use super::amendment::{Amendment, document_of};
-use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
-use crate::billing::fold::fold;
-use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::billing::body::bill::BillBody;
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::Mechanism;
 use crate::machine::invoicing::fold_source::FoldSource;
+use crate::machine::invoicing::wallets::Wallets;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, CONTRACT_VERSIONS_MAX};
 
@@ -22,11 +19,23 @@ impl View {
     /// # Errors
     /// The cycle cannot be rated, or the contract cannot be amended.
     pub fn due_top_up(&self, source: &FoldSource, blobs: &dyn Blobs) -> Result<Option<Amendment>, Refusal> {
+        self.due_top_up_after(source, &[], blobs)
+    }
+
+    /// The same for a customer whose open cycles have some `documents`.
+    #[doc(hidden)]
+    pub fn due_top_up_after(
+        &self,
+        source: &FoldSource,
+        documents: &[BillBody],
+        blobs: &dyn Blobs,
+    ) -> Result<Option<Amendment>, Refusal> {
         let (root, cycle) = (&source.hierarchy.root, source.cycle);
         let row = self.root(root)?.row();
         let top_ups = row.contracts.last().and_then(document_of).map(|own| own.grants.top_ups).unwrap_or_default();
-        let bills = fold(&source.input()).map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
-        let (posted, now) = (row.cycles.posted(), source.hierarchy.calendar.local(self.stamp));
+        let wallets = Wallets::at(source, documents, self.stamp)
+            .map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
+        let now = source.hierarchy.calendar.local(self.stamp);
 
         for clause in source.contract.iter().flat_map(|own| &own.contract.clauses) {
             let Mechanism::Prepayment(prepayment) = &clause.mechanism else { continue };
@@ -35,10 +44,7 @@ impl View {
             let id = clause.id.as_str();
             let made = top_ups.iter().filter(|own| own.prepayment == id && own.automatic == Some(cycle)).count();
 
-            let key = BalanceKey::new(BalanceKind::Prepayment, id);
-            let draws = bills.iter().flat_map(|bill| &bill.balances).filter(|own| own.key == key);
-            let used = source.balances.get(&key).map_or(0, |own| own.0) + draws.map(|own| own.change.0).sum::<i128>();
-            if made >= rule.limit as usize || prepayment.amount.0 - with_refunds(id, used, &posted) >= rule.below.0 {
+            if made >= rule.limit as usize || wallets.left(clause) >= Some(rule.below) {
                 continue;
             }
 
@@ -50,14 +56,8 @@ impl View {
             let name = names.find(|name| top_ups.iter().all(|own| own.id != *name)).expect("the numbers do not end");
             let (prepayment, amount) = (Some(id.to_owned()), rule.amount);
             let request = GrantRequest::TopUp { id: name, prepayment, amount, is_automatic: true };
-            return self.grant(root, &request, cycle, blobs).map(|(amendment, _)| Some(amendment));
+            return self.grant_after(root, (&request, documents), cycle, blobs).map(|(amendment, _)| Some(amendment));
         }
         Ok(None)
     }
-}
-
-/// The part of a prepayment that can no longer be spent: the `used` amount, and the amount that credit notes returned.
-fn with_refunds(id: &str, used: i128, posted: &BTreeMap<BalanceKey, Money>) -> i128 {
-    let total = |kind| posted.get(&BalanceKey::new(kind, id)).map_or(0, |own| own.0);
-    total(BalanceKind::Refunded) + (used + total(BalanceKind::Forfeited)).max(total(BalanceKind::RefundedUse))
 }

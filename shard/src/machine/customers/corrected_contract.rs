@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::amendment::{check_plans, with_grants};
+use super::amendment::{check_plans, document_of, with_grants};
 use super::root_row::AutomaticBills;
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
@@ -25,12 +25,7 @@ impl RootRow {
         json: &[u8],
         catalogue_of: &dyn Fn(CycleId) -> Option<Arc<Catalogue>>,
     ) -> Result<(), Refusal> {
-        if json.len() > CONTRACT_BYTES_MAX || self.contracts.len() >= CONTRACT_VERSIONS_MAX {
-            let detail = format!(
-                "a customer can have at most {CONTRACT_VERSIONS_MAX} contract versions of {CONTRACT_BYTES_MAX} bytes"
-            );
-            return Err(Refusal::new(Reason::LimitReached, detail));
-        }
+        self.check_room(json)?;
         let invalid = |detail: String| Refusal::new(Reason::InvalidDocument, detail);
         let mut document = ContractDocument::from_json(json)
             .map_err(|error| invalid(format!("the contract cannot be read: {error}")))?;
@@ -68,17 +63,59 @@ impl RootRow {
         self.check_prepayments(cycle, &contract)?;
         check_balances(self, self.hierarchy.payers(), Some(&contract))?;
 
+        self.insert_version(cycle, json, &contract);
+        Ok(())
+    }
+
+    /// Gives the corrected terms of `cycle` to the later versions that only changed plans or grants of the old terms,
+    /// which the customer had `before`. Calls make such versions, so nobody would think of correcting them.
+    pub(in crate::machine) fn correct_amendments(&mut self, cycle: CycleId, before: &RootRow) -> Result<(), Refusal> {
+        let terms = |row: &RootRow| Some(document_of(row.contract_at(cycle)?)?.without_amendments());
+        let old = terms(before);
+        let Some(corrected) = terms(self).filter(|corrected| Some(corrected) != old.as_ref()) else { return Ok(()) };
+        let in_force = before.contracts.chunk_by(|one, next| one.effective == next.effective).filter_map(<[_]>::last);
+        for version in in_force.filter(|version| version.effective > cycle) {
+            let is_amendment = |later: &ContractDocument| {
+                let none = || ContractDocument::empty(&later.root, later.effective, self.cycles.first);
+                later.clone().without_amendments() == old.clone().unwrap_or_else(none)
+            };
+            let is_covered = corrected.until.is_none_or(|until| version.effective < until);
+            let Some(later) = document_of(version).filter(|later| is_covered && is_amendment(later)) else { break };
+            let mut document = corrected.clone();
+            document.inherit_grants(&later)?;
+            document
+                .subscriptions
+                .extend(later.subscriptions.into_iter().filter(|subscription| subscription.plan.is_some()));
+            let (contract, json) =
+                (Contract::read(&document).map_err(|problems| refusal_of(&problems))?, document.canonical());
+            self.check_room(&json)?;
+            self.insert_version(version.effective, &json, &contract);
+        }
+        Ok(())
+    }
+
+    fn check_room(&self, json: &[u8]) -> Result<(), Refusal> {
+        if json.len() > CONTRACT_BYTES_MAX || self.contracts.len() >= CONTRACT_VERSIONS_MAX {
+            let detail = format!(
+                "a customer can have at most {CONTRACT_VERSIONS_MAX} contract versions of {CONTRACT_BYTES_MAX} bytes"
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        Ok(())
+    }
+
+    fn insert_version(&mut self, effective: CycleId, json: &[u8], contract: &Contract) {
         let version = ContractVersion {
             version: self.contracts.len() as u32 + 1,
-            hash,
-            effective: cycle,
-            until: document.until,
+            hash: *blake3::hash(json).as_bytes(),
+            effective,
+            until: contract.until,
             document: json.into(),
             stages: contract.needed_stages(),
-            automatic: AutomaticBills::of(&contract),
+            automatic: AutomaticBills::of(contract),
         };
+        let position = self.contracts.partition_point(|known| known.effective <= effective);
         Arc::make_mut(&mut self.contracts).insert(position, version);
-        Ok(())
     }
 
     /// Other cycles keep their draws, so a prepayment that shrank below those would pay for usage without money.

@@ -48,14 +48,17 @@ fn of_customer(row: &RootRow) -> String {
     format!("{}-{}", row.hierarchy.etag(), hex(&contract[..8]))
 }
 
-/// Covers the cycles that a grant can still apply to.
+/// Covers the cycles that a grant can still apply to, and their bills.
 fn of_open_cycles(row: &RootRow) -> String {
-    format!("{}/{}", row.cycles.open, row.cycles.ends_on.map_or(0, |day| day.0))
+    let cycles = &row.cycles;
+    let runs =
+        cycles.off_cycle.iter().map(|bills| &bills.run).chain(&cycles.run).filter(|run| run.cycle >= cycles.open);
+    format!("{}/{}/{}", cycles.open, cycles.ends_on.map_or(0, |day| day.0), runs.count())
 }
 
 impl View {
-    /// The command for a grant that was prepared from this view. It is rejected if a cycle has been closed or the
-    /// customer ended since then, because the grant might never reach a bill.
+    /// The command for a grant that was prepared from this view. It is rejected if a cycle has been closed or billed,
+    /// or the customer ended, since then: the grant might miss all bills, or rewrite the new one.
     #[doc(hidden)]
     pub fn grant_command(&self, amendment: Amendment) -> Result<Command, Refusal> {
         let Amendment { document, replaces, contract, .. } = amendment;

@@ -14,6 +14,7 @@ pub mod profiles;
 pub(super) mod root_row;
 pub mod roots;
 mod shared_terms;
+mod timing_warnings;
 mod unbilled_terms;
 mod versions;
 mod waves;

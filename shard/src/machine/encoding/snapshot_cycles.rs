@@ -81,6 +81,7 @@ fn run_to_wire(run: &BillingRun) -> wire_state::BillingRun {
         index: run.index,
         at: run.at.0,
         interim: run.interim,
+        credit_rules: run.credit_rules,
         inputs: Some(inputs_to_wire(&run.inputs)),
         cause: Some(cause_to_wire(&run.cause)),
         ..wire_state::BillingRun::default()
@@ -102,6 +103,7 @@ fn run_from_wire(run: &wire_state::BillingRun) -> Result<BillingRun, String> {
         index: run.index,
         at: Timestamp(run.at),
         interim: run.interim,
+        credit_rules: run.credit_rules,
         cause: cause_from_wire(run.cause.as_ref().ok_or("the cause of a billing run is missing")?)?,
         inputs: inputs_from_wire(run.inputs.as_ref())?,
     })

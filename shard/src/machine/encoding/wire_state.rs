@@ -414,6 +414,8 @@ pub struct BillingRun {
     pub inputs: Option<Inputs>,
     #[prost(message, optional, tag = "13")]
     pub cause: Option<Cause>,
+    #[prost(uint32, optional, tag = "14")]
+    pub credit_rules: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -11,7 +11,6 @@ use crate::billing::invoicing::billing_run::BillingRunResult;
 use crate::billing::invoicing::cycle::{
     CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase, Posting,
 };
-use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::books::ledger::Reversal;
 use crate::contract::balance::BalanceKey;
 use crate::machine::command::{BilledRoot, Done, Effect};
@@ -158,11 +157,8 @@ fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBi
         }
     };
     let new = |(bill, payable): (&IssuedBill, &Money)| {
-        let reverses = match (run.map(|run| &run.cause), bill.kind(run)) {
-            (Some(Cause::Refund(refund)), _) => Some(Reversal::Bill(refund.number)),
-            (Some(Cause::Void(void)), Kind::Void) => void.cancelled_by(bill.number).map(Reversal::Bill),
-            _ => given_back(billed.cycle, &billed.postings, &bill.payer),
-        };
+        let reverses =
+            bill.reverses(run).map(Reversal::Bill).or_else(|| given_back(billed.cycle, &billed.postings, &bill.payer));
         (bill.clone(), bill.kind(run), *payable, reverses)
     };
     let bills = bills.iter().zip(&billed.payables).map(new).collect();

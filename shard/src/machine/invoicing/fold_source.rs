@@ -10,14 +10,11 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
-use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
-use crate::billing::invoicing::choose::purchases;
 use crate::billing::invoicing::cycle::{BillHash, post};
-use crate::billing::invoicing::difference::{after, further, is_issued};
-use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::billing::invoicing::kind::{Cause, Kind, Void};
+use crate::billing::invoicing::run_documents::RatingRun;
 use crate::billing::invoicing::void::credit_note;
-use crate::billing::plans::plan_purchases::plan_purchases;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
 use crate::machine::state::CatalogueVersion;
@@ -52,6 +49,8 @@ pub struct FoldSource {
     pub cycle: CycleId,
     /// Of the machine.
     pub machine: u32,
+    /// The machine version that applies the credit notes, if it is a newer one.
+    pub credit_rules: Option<u32>,
     pub version: CatalogueVersion,
     pub catalogue: Arc<Catalogue>,
     pub contract: Option<FoldContract>,
@@ -94,6 +93,7 @@ impl FoldSource {
             own_shortfalls: self.kind.has_shortfalls(),
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
+            credited: Default::default(),
         }
     }
 
@@ -119,7 +119,15 @@ impl FoldSource {
     /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
     /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
     pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
-        self.rate(earlier).map(|own| own.bodies)
+        self.rate(earlier, None).map(|own| own.bodies)
+    }
+
+    /// The same for bills that replace some `voided` documents, without the credit notes that are issued with them.
+    #[doc(hidden)]
+    pub fn bills_replacing(&self, earlier: &[BillBody], voided: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+        let void = voided.first().map(|bill| Void::new(bill.payer.clone(), 0, String::new()));
+        let documents = self.rate(earlier, void.as_ref().map(|void| (void, voided)))?;
+        Ok(documents.bodies.into_iter().filter(|body| body.refund.is_none()).collect())
     }
 
     /// The documents of a close, or of a run with any `cause` but a refund. A void needs the `voided` bills.
@@ -131,7 +139,8 @@ impl FoldSource {
     ) -> Result<RunDocuments, String> {
         let mut documents = RunDocuments::default();
         if cause.is_none_or(Cause::rates_cycle) {
-            documents = self.rate(earlier).map_err(|error| error.to_string())?;
+            let void = if let Some(Cause::Void(void)) = cause { Some((void, voided)) } else { None };
+            documents = self.rate(earlier, void).map_err(|error| error.to_string())?;
         }
         match cause {
             Some(Cause::OneOff(one_off)) => documents.bodies.push(one_off.invoice(&self.input())?),
@@ -147,20 +156,9 @@ impl FoldSource {
         Ok(documents)
     }
 
-    fn rate(&self, earlier: &[BillBody]) -> Result<RunDocuments, FoldError> {
-        let (input, mut unpriced) = (after(self.input(), earlier), 0);
-        let mut all = || {
-            let whole = fold(&input)?;
-            unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
-            further(&input, whole, earlier)
-        };
-        let mut bodies = match self.kind {
-            Kind::Purchase => {
-                plan_purchases(&input, earlier).unwrap_or_else(|| purchases(&input, all()?, input.local_until()))?
-            }
-            _ => all()?,
-        };
-        bodies.retain(is_issued);
+    fn rate(&self, earlier: &[BillBody], void: Option<(&Void, &[BillBody])>) -> Result<RunDocuments, FoldError> {
+        let run = RatingRun { kind: self.kind, earlier, void, credit_rules: self.credit_rules.unwrap_or(self.machine) };
+        let (mut bodies, unpriced) = run.documents(self.input())?;
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
         let has_all_usage = matches!(self.kind, Kind::Anniversary | Kind::Correction | Kind::Reissue);
         Ok(RunDocuments { bodies, unpriced: (has_all_usage && self.machine > FIRST_MACHINE).then_some(unpriced) })
@@ -170,7 +168,7 @@ impl FoldSource {
 /// The result of a close or a bill run.
 #[derive(Clone, Debug, Default)]
 pub struct RunDocuments {
-    /// Sorted by payer, except that the credit notes of a void come first.
+    /// Sorted by payer, except that a void has its cancellations first and its reissued credit notes last.
     pub bodies: Vec<BillBody>,
     /// The number of series that the whole cycle leaves without a charge, if it is closed and was rated.
     pub unpriced: Option<u32>,

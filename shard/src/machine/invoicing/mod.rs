@@ -16,3 +16,4 @@ pub(super) mod timetable;
 mod billing_runs_test;
 #[cfg(test)]
 mod history_test;
+pub mod wallets;

@@ -81,7 +81,9 @@ impl RunContext<'_> {
         {
             (inputs.catalogue_version, inputs.catalogue_hash) = (version.version, version.hash);
         }
-        BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs }
+        let is_older = (inputs.machine + 1..=self.machine).contains(&THIRD_MACHINE);
+        let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(THIRD_MACHINE);
+        BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
     }
 
     /// The run of a void. Its corrected contract becomes a version in `row`.
@@ -96,6 +98,9 @@ impl RunContext<'_> {
         if let Some(json) = &void.contract {
             let before = row.clone();
             row.correct_contract(cycle, json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
+            if self.machine >= THIRD_MACHINE {
+                row.correct_amendments(cycle, &before)?;
+            }
         }
 
         let latest = self.version(row, CycleId::LAST).filter(|_| void.latest_catalogue);
@@ -127,7 +132,7 @@ impl RunContext<'_> {
             let key = (inputs.contract, inputs.catalogue_version, inputs.residence.code());
             *compared.entry(key).or_insert_with(|| self.tax_terms(row, cycle, inputs) != terms)
         };
-        let run = run_of(row.cycles.complete_void(cycle, void, &mut has_other_tax)?);
+        let run = run_of(row.cycles.complete_void(cycle, (void, self.machine), &mut has_other_tax)?);
 
         let offered = self.blobs.catalogue(&run.inputs.catalogue_hash).map(|own| bits_of(&own.stages));
         if contract.zip(offered).is_some_and(|(contract, offered)| contract.stages & !offered != 0) {

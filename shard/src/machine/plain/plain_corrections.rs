@@ -225,7 +225,7 @@ impl CorrectionRow {
             let whole = with_late(on_time, &self.late, &catalogue).map_err(unreadable)?.encode_to_vec();
             let archive = Some(*blake3::hash(stored.contents.push_mut(whole)).as_bytes());
             let (index, at) = (self.index, Timestamp(self.at));
-            let run = BillingRun { cycle, index, at, interim: false, cause: Cause::Late, inputs };
+            let run = BillingRun { cycle, index, at, interim: false, cause: Cause::Late, inputs, credit_rules: None };
             let postings = self.postings.iter().map(posting_from_wire).collect::<Result<_, _>>().map_err(unreadable)?;
             record.off_cycle.push(OffCycleBills { run, bills: vec![self.bill(root)?], postings, archive });
         }

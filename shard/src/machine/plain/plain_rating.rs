@@ -126,6 +126,7 @@ impl Rater {
             drawn_later,
             year_terms: &year_terms,
             drawn: BTreeMap::new(),
+            credited: Default::default(),
             interim: false,
             until: Timestamp(i64::MAX),
             without_history: false,

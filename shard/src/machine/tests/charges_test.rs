@@ -214,14 +214,16 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
     };
     assert_eq!(
         carried(&billed),
-        ["pool_units", "pool_free", "pool_charge", "pool_held", "pool_cost"].map(|of| format!(
-            "{of}/p/2026-01-01..2027-01-01/root 0 {}",
-            match of {
-                "pool_units" => 7,
-                "pool_free" => 5,
-                _ => 14,
-            }
-        ))
+        ["pool_units", "pool_free", "pool_charge", "pool_held", "pool_cost", "pool_billed", "pool_paid"].map(
+            |of| format!(
+                "{of}/p/2026-01-01..2027-01-01/root 0 {}",
+                match of {
+                    "pool_units" => 7,
+                    "pool_free" => 5,
+                    _ => 14,
+                }
+            )
+        )
     );
 
     // An interim bill of November, then the rest: 3 at 2.00 and 3 at 1.00 in all.

@@ -125,28 +125,33 @@ fn a_refund_follows_the_current_version_and_a_correction_that_of_its_cycle() {
 #[test]
 fn a_refund_is_kept_with_the_taxes_that_it_had() {
     // The tax changes with the switch. 3,003 come back in December with the new tax, less exactly what was refunded.
-    for (taxes, first, november, second, december) in [
-        (["20", "25"], "", "532", "532", "-3221.75"),
-        (["20", "25"], "", "532", "133", "-3620.75"),
-        (["20", "25"], "600", "532", "", "-3153.75"),
-        (["20", "25"], "600", "532", "532", "-2621.75"),
-        (["0", "25"], "", "1140", "1140", "-2613.75"),
-        (["20", "20"], "600", "364.8", "364.8", "-2638.8"),
+    // Since version 3, the net 500 of a credit note follow the fee to the new rate: 25 more, one month earlier.
+    for (versions, taxes, first, november, second, december) in [
+        (2..=3, ["20", "25"], "", "532", "532", "-3221.75"),
+        (2..=3, ["20", "25"], "", "532", "133", "-3620.75"),
+        (2..=2, ["20", "25"], "600", "532", "", "-3153.75"),
+        (3..=3, ["20", "25"], "600", "507", "", "-3128.75"),
+        (2..=2, ["20", "25"], "600", "532", "532", "-2621.75"),
+        (3..=3, ["20", "25"], "600", "507", "507", "-2621.75"),
+        (2..=3, ["0", "25"], "", "1140", "1140", "-2613.75"),
+        (2..=3, ["20", "20"], "600", "364.8", "364.8", "-2638.8"),
     ] {
-        let rest = r#""changes":[{"from":"2024-11-01","plan":"up"}],"to":"2024-12-02""#;
-        let mut store = yearly("days", rest);
-        for (effective, percent) in ["2024-09", "2024-11"].into_iter().zip(taxes) {
-            let tax = json!({"id": "vat", "mechanism": "tax", "rates": [{"name": "VAT", "percent": percent}]});
-            let main = format!(r#"{{"id":"main","plan":"year","from":"2024-09-01",{rest}}}"#);
-            store.contract_from(effective, &format!(r#""clauses":[{tax}],"subscriptions":[{main}]"#));
+        for version in versions {
+            let rest = r#""changes":[{"from":"2024-11-01","plan":"up"}],"to":"2024-12-02""#;
+            let mut store = yearly_under(version, "days", rest);
+            for (effective, percent) in ["2024-09", "2024-11"].into_iter().zip(taxes) {
+                let tax = json!({"id": "vat", "mechanism": "tax", "rates": [{"name": "VAT", "percent": percent}]});
+                let main = format!(r#"{{"id":"main","plan":"year","from":"2024-09-01",{rest}}}"#);
+                store.contract_from(effective, &format!(r#""clauses":[{tax}],"subscriptions":[{main}]"#));
+            }
+            store.close("2024-09");
+            (!first.is_empty()).then(|| refund(&mut store, first));
+            store.close("2024-10");
+            assert_eq!(store.close("2024-11"), money(&[november]));
+            (!second.is_empty()).then(|| refund_of(&mut store, "2024-11", second));
+            store.restart();
+            assert_eq!(store.close("2024-12"), money(&[december]), "{version} {taxes:?} {first} {second}");
         }
-        store.close("2024-09");
-        (!first.is_empty()).then(|| refund(&mut store, first));
-        store.close("2024-10");
-        assert_eq!(store.close("2024-11"), money(&[november]));
-        (!second.is_empty()).then(|| refund_of(&mut store, "2024-11", second));
-        store.restart();
-        assert_eq!(store.close("2024-12"), money(&[december]), "{taxes:?} {first} {second}");
     }
 }
 
@@ -170,17 +175,19 @@ fn a_refund_keeps_its_worth_in_another_currency() {
 #[test]
 fn a_refund_stays_when_another_fee_takes_the_place() {
     // The switch costs what it costs without a refund. The refund counts when the new fee ends.
-    for (prorate, plan, refunded, november, december) in [
-        ("days", "up", "500", "304", "-2503"),
-        ("days", "down", "500", "-304", "-1957"),
-        // Nobody gets more than was paid: 304 of the 3,040 that come back are not charged again.
-        ("days", "down", "3650", "0", "0"),
-        ("days", "up", "3650", "304", "0"),
-        ("none", "up", "500", "365", "0"),
+    for (version, prorate, plan, refunded, november, december) in [
+        (3, "days", "up", "500", "304", "-2503"),
+        (3, "days", "down", "500", "-304", "-1957"),
+        (3, "none", "up", "500", "365", "0"),
+        // A fee credited in full passes nothing to another plan, which costs 304 days and returns 273.
+        (3, "days", "down", "3650", "2736", "-2457"),
+        (3, "days", "up", "3650", "3344", "-3003"),
+        (2, "days", "down", "3650", "0", "0"),
+        (2, "days", "up", "3650", "304", "0"),
     ] {
         let change = format!(r#"{{"from":"2024-11-01","plan":"{plan}","settle":"time"}}"#);
         let end = if prorate == "days" { r#","to":"2024-12-02""# } else { "" };
-        let mut store = yearly(prorate, &format!(r#""changes":[{change}]{end}"#));
+        let mut store = yearly_under(version, prorate, &format!(r#""changes":[{change}]{end}"#));
         store.close("2024-09");
         refund(&mut store, refunded);
         store.close("2024-10");

@@ -101,7 +101,7 @@ fn a_fee_comes_back_as_the_price_list_of_then_says() {
 }
 
 #[test]
-fn a_refund_counts_for_whichever_fee_of_its_bill_comes_back() {
+fn a_credit_note_counts_for_each_fee_by_its_share() {
     // Two seats of 92 a quarter on one bill, of which 31 are refunded; 31 of 92 days are left on the 1st of December.
     fn check(ends: [&str; 2], refunded: &str, december: &str) {
         let mut shard = TestShard::acme();
@@ -120,9 +120,9 @@ fn a_refund_counts_for_whichever_fee_of_its_bill_comes_back() {
         assert_eq!(store.close("2024-12"), money(&[december]), "{ends:?} {refunded}");
     }
     let (goes_on, ends) = ("", r#","to":"2024-12-01""#);
-    check([ends, goes_on], "31", "0");
-    check([goes_on, ends], "31", "0");
-    check([goes_on, ends], "20", "-11");
+    check([ends, goes_on], "31", "-15.5");
+    check([goes_on, ends], "31", "-15.5");
+    check([goes_on, ends], "20", "-21");
     check([ends, ends], "31", "-31");
     check([ends, ends], "50", "-12");
 }
@@ -526,5 +526,7 @@ fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
         line: None,
         service: None,
     };
-    assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-92"]));
+    // After the discount, the fee has 82.80 and the usage 90.
+    assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-82.8"]));
+    assert_eq!(refund(&mut store, "2024-10", "100"), money(&["-9.2"]));
 }

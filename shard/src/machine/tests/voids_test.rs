@@ -105,7 +105,8 @@ fn a_repeated_or_rejected_void_changes_nothing() {
     assert_eq!(without_effect(&mut store, void(3, &[CREDIT])), Err(Reason::CloseOldestFirst));
     store.bill("2024-10");
     store.run_for("2024-09", refund(3, "1"));
-    assert_eq!(without_effect(&mut store, void(3, &[CREDIT])), Err(Reason::InvalidValue));
+    let (credit_note, ..) = *store.listed("2024-09").last().unwrap();
+    assert_eq!(without_effect(&mut store, void(credit_note, &[CREDIT])), Err(Reason::NotFound));
 }
 
 #[test]

@@ -305,6 +305,7 @@ impl Case {
             own_shortfalls: true,
             settled,
             drawn: BTreeMap::new(),
+            credited: Default::default(),
         };
         make(&input)
     }
@@ -321,6 +322,7 @@ impl Case {
         let (root, member) = (self.root(), self.member());
         let (root, payers) = (text(&root.hierarchy["customer"], ""), root.payers());
         let whose = Whose {
+            credited: &Default::default(),
             first: self.cycle,
             root,
             payers: &payers,

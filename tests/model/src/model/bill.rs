@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::calendar::Cycle;
 use super::contract;
 use super::currency::{Exchange, exchange_of};
+use super::draft::CreditedCharges;
 use super::draft::{Draft, Item};
 use super::exact::{Exact, Total as _, rounded, whole};
 use super::hours::divided;
@@ -54,6 +55,7 @@ pub struct Whose<'a> {
     pub year_terms: &'a [YearTerms<'a>],
     /// What earlier bills of the cycle did.
     pub drawn: &'a BTreeMap<String, Exact>,
+    pub credited: &'a CreditedCharges,
     /// How they were converted, by payer.
     pub exchanged: &'a BTreeMap<String, Option<Exchange>>,
 }
@@ -238,6 +240,9 @@ pub fn fold(
             settled,
             to_date,
             funding: Vec::new(),
+            year_begins: year.begins,
+            credited: whose.credited,
+            private_rates: BTreeMap::new(),
             returned,
             taxes: Vec::new(),
             percentages,

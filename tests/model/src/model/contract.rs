@@ -4,25 +4,11 @@
 use serde_json::Value;
 
 use super::clauses::{
-    commitment, credit, fees, fixed_discount, funders, limits, percent, prepayment, private_rate, tax, tiered_rate,
-    usage_commitment, volume, waiver,
+    commitment, credit, fees, fixed_discount, funders, limits, percent, prepayment, private_rate, repriced_months, tax,
+    tiered_rate, usage_commitment, volume, waiver,
 };
-use super::draft::{Draft, stages_of};
+use super::draft::{Draft, stage_of, stages_of};
 use super::series::{in_force, list, text};
-
-/// The stage that a clause belongs to; of a commitment that of its percentage.
-fn stage_of(clause: &Value) -> String {
-    match text(&clause["mechanism"], "") {
-        "private_rate" => "private_rates".to_owned(),
-        "waiver" => "usage_waiver".to_owned(),
-        "percent" | "fixed_discount" => format!("{}_percent", text(&clause["kind"], "cross_service")),
-        "commitment" => "cross_service_percent".to_owned(),
-        "credit" => format!("credits_{}", text(&clause["stage"], "before")),
-        "minimum" | "maximum" => "limits".to_owned(),
-        "percent_fee" | "fee" | "custom_line" => "fees".to_owned(),
-        other => other.to_owned(),
-    }
-}
 
 /// The place within a stage: percentages before amounts, maxima before minima, and lines by agreement after fees.
 fn rank(clause: &Value) -> u8 {
@@ -62,7 +48,10 @@ pub fn apply(draft: &mut Draft<'_>) {
                 "fixed_discount" => fixed_discount::apply(draft, clause),
                 "volume" => volume::apply(draft, clause),
                 "credit" => credit::apply(draft, clause),
-                "minimum" => limits::minimum(draft, clause),
+                "minimum" => {
+                    limits::minimum(draft, clause);
+                    repriced_months::restore_minimums(draft, clause);
+                }
                 "maximum" => limits::maximum(draft, clause),
                 "prepayment" => prepayment::apply(draft, clause),
                 "percent_fee" => fees::percent_fee(draft, clause),
@@ -75,6 +64,7 @@ pub fn apply(draft: &mut Draft<'_>) {
 
         // Commitments and purchased prepayments also act at the end of these stages.
         match stage {
+            "private_rates" => repriced_months::limit_surcharges(draft),
             "cross_service_percent" => commitments.iter().for_each(|clause| commitment::note(draft, clause)),
             "shortfall" => all.iter().for_each(|clause| match text(&clause["mechanism"], "") {
                 "commitment" => commitment::shortfall(draft, clause),

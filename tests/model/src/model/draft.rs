@@ -6,12 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::balance::paid_by;
+use super::calendar::Cycle;
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
 use super::series::{Member, Series, in_force, list, matches, names, number, text};
 use super::tallies::Tallies;
+
+/// By payer, series, SKU and, for a fee, the origin of its lines.
+pub type CreditedCharges = BTreeMap<(String, Series, String, Option<String>), Exact>;
 
 /// What lines belong to: usage of a series, or what a clause itself charges.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +71,10 @@ pub struct Draft<'a> {
     /// What commitments were retired when their stage ended, by balance and item.
     pub retired: BTreeMap<String, Vec<(usize, Exact)>>,
     pub tallies: Tallies,
+    pub year_begins: Cycle,
+    pub credited: &'a CreditedCharges,
+    /// The last private rate that changed each item, with its clause.
+    pub private_rates: BTreeMap<usize, (Value, Exact)>,
     /// What earlier bills used of lasting balances, and what these use.
     pub balances: &'a BTreeMap<String, Exact>,
     /// What bills of later cycles did before this correction.
@@ -408,4 +416,18 @@ pub fn stages_of<'a>(draft: &Draft<'a>) -> Vec<&'a str> {
 
 pub fn has_stage(draft: &Draft<'_>, stage: &str) -> bool {
     stages_of(draft).contains(&stage)
+}
+
+/// The stage that a clause belongs to; of a commitment that of its percentage.
+pub fn stage_of(clause: &Value) -> String {
+    match text(&clause["mechanism"], "") {
+        "private_rate" => "private_rates".to_owned(),
+        "waiver" => "usage_waiver".to_owned(),
+        "percent" | "fixed_discount" => format!("{}_percent", text(&clause["kind"], "cross_service")),
+        "commitment" => "cross_service_percent".to_owned(),
+        "credit" => format!("credits_{}", text(&clause["stage"], "before")),
+        "minimum" | "maximum" => "limits".to_owned(),
+        "percent_fee" | "fee" | "custom_line" => "fees".to_owned(),
+        other => other.to_owned(),
+    }
 }

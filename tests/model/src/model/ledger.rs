@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::bill::{Bills, Whose, fold};
 use super::calendar::{Cycle, cycle_name, cycle_of, months, start_of, time_of};
 use super::currency::Exchange;
+use super::draft::CreditedCharges;
 use super::exact::{Exact, Total as _, exact, text as shown, whole};
 use super::homes::Homes;
 use super::ids::{Ids, Owner};
@@ -67,7 +68,8 @@ pub struct Root {
     /// What the bills of each cycle use of lasting balances, its corrections included.
     pub posted: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     /// What refunds of the bills of each cycle paid back of what may come back by itself.
-    pub(super) refunds: BTreeMap<Cycle, BTreeMap<String, Exact>>,
+    pub refunds: BTreeMap<Cycle, BTreeMap<String, Exact>>,
+    pub credited: BTreeMap<Cycle, CreditedCharges>,
     /// How the first bill of each cycle and payer was converted: later ones are converted alike.
     pub(super) exchanged: BTreeMap<Cycle, BTreeMap<String, Option<Exchange>>>,
 }
@@ -132,6 +134,7 @@ impl Root {
             accepted: 0,
             posted: BTreeMap::new(),
             refunds: BTreeMap::new(),
+            credited: BTreeMap::new(),
             exchanged: BTreeMap::new(),
         };
         root.amend(hierarchy, first);
@@ -358,7 +361,8 @@ impl Root {
         let exchanged = &self.exchanged.get(&cycle).cloned().unwrap_or_default();
         let year_terms = &*self.year_terms(cycle);
         let (payers, member) = (&*payers, &member);
-        let whose = Whose { first, root, payers, member, until, later, year_terms, drawn, exchanged };
+        let credited = &self.credited.get(&cycle).cloned().unwrap_or_default();
+        let whose = Whose { credited, first, root, payers, member, until, later, year_terms, drawn, exchanged };
         fold(catalogue, contract, &name, (&counters, &records), &self.used(..cycle), &whose)
     }
 

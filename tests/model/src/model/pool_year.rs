@@ -112,7 +112,7 @@ impl<'a> Year<'a> {
     }
 }
 
-fn is_of_payer(price: &Value) -> bool {
+pub fn is_of_payer(price: &Value) -> bool {
     let keys = names(&price["pool"]["split_by"]);
     !keys.contains(&"customer") || keys.contains(&"payer")
 }

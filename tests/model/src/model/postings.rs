@@ -24,7 +24,6 @@ pub struct Charges {
 /// A bill that is refunded.
 pub struct RefundedBill {
     pub cycle: Cycle,
-    pub own: Charges,
     /// All bills that its payer has of the cycle.
     pub all: Charges,
     /// What earlier refunds of the cycle have paid back of what may come back.
@@ -146,31 +145,21 @@ impl Root {
         rounded(&(sum + taxes), bill.decimals)
     }
 
-    /// Notes a refund of so much before taxes: it counts first as what may come back by itself.
-    pub fn refund(&mut self, bill: &RefundedBill, net: &Exact) -> BTreeMap<String, Exact> {
-        let all = self.used(..);
-        let mut left = rounded(&(net / &bill.rate), SCALE).max(whole(0));
-        let mut noted = BTreeMap::new();
-
-        // Shortfalls before fees.
-        let mut returnable: Vec<(&String, &Exact)> = bill.own.returnable.iter().collect();
-        returnable.retain(|(_, charged)| **charged > whole(0));
-        returnable.sort_by_key(|(name, _)| !name.starts_with("shortfall/"));
-        let mut open: Vec<(String, Exact)> = Vec::new();
-        for (name, charged) in returnable {
-            let (refunds, stays) = (refunded(name), of(&all, name).min(charged.clone()).max(whole(0)));
-            match open.iter_mut().find(|(known, _)| *known == refunds) {
-                Some((_, sum)) => *sum += stays,
-                None => open.push((refunds, stays)),
-            }
-        }
-        for (refunds, sum) in open {
-            let open = sum - of(&all, &refunds);
-            let part = open.min(left.clone()).max(whole(0));
-            left -= &part;
-            if !part.is_zero() {
-                noted.insert(refunds, part);
-            }
+    /// Notes a refund with these net amounts by SKU. `claims` are its postings for what may come back by itself; none
+    /// may exceed what is still paid.
+    pub fn refund(
+        &mut self,
+        bill: &RefundedBill,
+        nets: &BTreeMap<String, Exact>,
+        claims: BTreeMap<String, Exact>,
+    ) -> BTreeMap<String, Exact> {
+        let (all, mut noted) = (self.used(..), claims);
+        for (name, amount) in &noted {
+            let paid = bill.all.returnable.iter().find(|(paid, _)| refunded(paid) == *name).map(|(_, paid)| paid);
+            assert!(
+                paid.is_some_and(|paid| rounded(&(amount - paid), 6) <= whole(0)),
+                "{name} is credited with {amount} of {paid:?}"
+            );
         }
 
         // Then purchases of prepayments: what they could still pay for, and what they have paid for.
@@ -179,11 +168,10 @@ impl Root {
             let [drawn, unused, used] = ["prepayment", "refunded", "refunded_use"].map(|of| format!("{of}/{clause}"));
             let [bought, drawn, unused_then, used_then] = [name, &drawn, &unused, &used].map(|name| of(&all, name));
             let whole_of = (&bought - &unused_then - &used_then).min(charged.clone()).max(whole(0));
-            let part = whole_of.min(left.clone());
+            let part = whole_of.min(rounded(&(of(nets, clause) / &bill.rate), SCALE).max(whole(0)));
             let drawn = drawn + of(&all, &format!("forfeited/{clause}"));
             let could_pay = (bought - unused_then - drawn.max(used_then)).max(whole(0));
             let of_unused = could_pay.min(part.clone());
-            left -= &part;
             noted.extend(
                 [(unused, of_unused.clone()), (used, part - of_unused)].into_iter().filter(|(_, own)| !own.is_zero()),
             );

@@ -32,6 +32,7 @@ pub fn pro_forma(
         // Years begin with each cycle.
         let (first, payers) = (months(cycle), [payer.to_owned()]);
         let whose = Whose {
+            credited: &Default::default(),
             first,
             root: payer,
             payers: &payers,

@@ -14,21 +14,12 @@ pub struct Others<'a> {
     pub own: &'a BTreeMap<String, Exact>,
 }
 
-/// The balance of what refunds paid back of another one; fees that a payer paid in one cycle up to the same time have
-/// one together.
+/// The balance of the credit notes for a payment.
 pub fn refunded(name: &str) -> String {
-    let (kind, of) = name.split_once('/').expect("a balance has a kind");
-    match of.split('/').collect::<Vec<_>>()[..] {
-        [_, period, payer] if ["paid_ahead", "pool_paid"].contains(&kind) => {
-            format!("refunded/*/{}-01{}/{payer}", &period[..7], until(period))
-        }
-        _ => format!("refunded/{of}"),
+    match name.split_once('/').expect("a balance has a kind") {
+        ("pool_paid", of) => format!("refunded/{}", of.replacen('/', "%2Fpool/", 1)),
+        (_, of) => format!("refunded/{of}"),
     }
-}
-
-/// The day on which a fee's period ends, with the dots before it.
-fn until(period: &str) -> &str {
-    period[period.find("..").expect("a period")..].trim_end_matches("T00:00:00Z")
 }
 
 /// What was posted to a balance.

@@ -77,7 +77,7 @@ pub fn give_back(
     others: Others<'_>,
     exchange: &dyn Fn(&str) -> Option<Exchange>,
 ) -> ReturnedCharges {
-    // A refund does not say what it was for: all that comes back of its bill is counted together.
+    // All that comes back of one payment is counted together.
     let mut sums: BTreeMap<String, (Exact, Exact)> = BTreeMap::new();
     for (at, part) in parts.iter().enumerate().filter(|(_, part)| paid_by(&part.balance).is_none()) {
         let sum = sums.entry(refunds::refunded(&part.balance)).or_insert_with(|| (whole(0), whole(0)));
@@ -88,7 +88,8 @@ pub fn give_back(
     }
     let mut all_kept: BTreeMap<String, Exact> = BTreeMap::new();
     for (refunds, (back, given)) in sums {
-        let kept = shown(catalogue, refunds::kept_of(others, &refunds, &back, &given));
+        let credited = (refunds::of(others.earlier, &refunds) + refunds::of(others.later, &refunds)).max(whole(0));
+        let kept = shown(catalogue, refunds::kept_of(others, &refunds, &back, &given).min(credited));
         all_kept.insert(refunds, kept);
     }
 

@@ -90,7 +90,7 @@ impl VatCategory {
         }
 
         // A one-off invoice can have its own rates. Any other unknown rate comes from an earlier contract.
-        let rate = invoice.zero_rate(&tax.name);
+        let rate = invoice.zero_rate(&tax.name).or(invoice.amends.zero_rates.values().next());
         if rate.is_none() && !invoice.refunds.as_deref().unwrap_or(invoice).body.lines.iter().any(Line::is_one_off) {
             return Err(format!("its contract has no rate '{}' whose `treatment` says why no tax is due", tax.name));
         }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use reckoner_sdk::error::Error;
+use reckoner_shard::base::id::SkuId;
 use reckoner_shard::base::money::{Money, Quantity, Rate};
 use reckoner_shard::base::time::Period;
-use reckoner_shard::billing::bill::{BillBody, FIRST_MACHINE, Item, Line, LineKind, Source};
+use reckoner_shard::billing::bill::{BillBody, FIRST_MACHINE, Line, LineKind, Source};
 use reckoner_shard::billing::return_stage::GOES_BACK;
 use reckoner_shard::contract::scope::Subject;
 use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
@@ -58,7 +59,7 @@ pub struct Service {
 
 pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error> {
     let body = &invoice.body;
-    if body.machine == FIRST_MACHINE && (body.refund.is_some() || !body.already_refunded.is_zero()) {
+    if body.credit_rules() == FIRST_MACHINE && (body.refund.is_some() || !body.already_refunded.is_zero()) {
         return Ok(vec![from_summary(invoice, sums)]);
     }
 
@@ -87,13 +88,16 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
             }
         }
     }
+    for (id, name, base) in invoice.zero_rated_credits() {
+        services.entry(id).or_default().taxes.entry((name, Rate::ZERO)).or_default().base += invoice.converted(base)?.0;
+    }
     Ok(services.into_values().collect())
 }
 
 /// The part of a bill's `already_refunded` that its lines do not assign to charges and taxes. It is normally zero.
 pub fn unassigned_refunds(invoice: &Invoice) -> Result<Money, Error> {
     let body = &invoice.body;
-    if body.machine == FIRST_MACHINE {
+    if body.credit_rules() == FIRST_MACHINE {
         return Ok(Money::ZERO);
     }
     let offsets = body.lines.iter().filter(|line| is_offset(body, line)).map(|line| line.amount.0);
@@ -119,15 +123,17 @@ fn from_summary(invoice: &Invoice, sums: &[Sum]) -> Service {
 }
 
 /// For each series and SKU of a bill, the source of its first charge and the days that its fees cover.
-type Originals<'b> = BTreeMap<(&'b SeriesKey, &'b str), (&'b Source, Option<Period>)>;
+type Originals<'b> = BTreeMap<(SeriesKey, SkuId), (&'b Source, Option<Period>)>;
 
 fn first_charges(body: &BillBody) -> Originals<'_> {
     let mut originals = Originals::new();
     for line in body.lines.iter().filter(|line| line.amount > Money::ZERO) {
         let Some(item) = body.item(line) else { continue };
-        let (_, period) = originals.entry((&item.series, item.sku.as_str())).or_insert((&line.source, None));
-        if let Source::Fee { part, .. } = line.source {
-            *period = span(period.iter().copied().chain([part]));
+        for key in [(item.series.clone(), item.sku.clone())].into_iter().chain(body.charge_of(line)) {
+            let (_, period) = originals.entry(key).or_insert((&line.source, None));
+            if let Source::Fee { part, .. } = line.source {
+                *period = span(period.iter().copied().chain([part]));
+            }
         }
     }
     originals
@@ -149,7 +155,7 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>) -> Charge
         ..Charge::default()
     };
     let Some(item) = invoice.body.item(line) else { return charge };
-    (charge.details, charge.unit) = (details(invoice, item), item.unit.to_string());
+    (charge.details, charge.unit) = (details(invoice, line), item.unit.to_string());
 
     let product = invoice.seller.product(item.sku.as_str());
     match &line.source {
@@ -160,7 +166,7 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>) -> Charge
             }
         }
         Source::Refund { .. } if invoice.body.refund.is_some() => {
-            let original = originals.get(&(&item.series, item.sku.as_str()));
+            let original = invoice.body.charge_of(line).and_then(|charge| originals.get(&charge));
             charge.period = original.and_then(|(_, period)| *period).or(charge.period);
             charge.name = match original {
                 Some((Source::Clause { text, .. }, _)) if product == item.sku.as_str() => text.to_string(),
@@ -186,8 +192,8 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>) -> Charge
 }
 
 /// The account and the dimensions that distinguish lines of one product.
-fn details(invoice: &Invoice, item: &Item) -> String {
-    let series = &item.series;
+fn details(invoice: &Invoice, line: &Line) -> String {
+    let Some(series) = invoice.body.billed_series(line) else { return String::new() };
     let account = if series.account == invoice.body.payer { "" } else { series.account.as_str() };
     let attributes = series.attributes.iter().map(|(_, value)| value.as_str());
     let parts = [account, &series.operation, &series.region].into_iter().chain(attributes);

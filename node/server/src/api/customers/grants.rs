@@ -1,6 +1,7 @@
 //! The amendments service: credits, coupons, top-ups and new accounts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use reckoner_sdk::proto::rpc::amendments::Amendments;
 use reckoner_sdk::proto::{
@@ -9,21 +10,31 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::id::{AccountId, ClauseId};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::kind::Cause;
 use reckoner_shard::contract::document_clause::CreditStage;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::contract::grants::AutoTopUpDocument;
 use reckoner_shard::contract::terms::Mechanism;
 use reckoner_shard::machine::command::{Command, Done};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
+use crate::replica::billing;
 use crate::routing::context::Context;
+use crate::routing::shard_client;
 
 /// Every later contract version repeats a grant's text.
 const TEXT_CHARS_MAX: usize = 200;
+const BILL_PATIENCE: Duration = Duration::from_secs(10);
+const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The service of small changes to one customer.
 pub struct AmendmentsService(pub Arc<Context>);
@@ -37,7 +48,8 @@ impl Amendments for AmendmentsService {
             _ => return Err(ApiError::invalid("`stage` must be `before` or `after`").into()),
         };
         let benefit = Benefit::Credit(positive("amount", &own.amount)?, stage);
-        let (id, text, effective) = (id_in(own.id)?, text_in(own.text)?, wire::cycle_in(&own.effective)?);
+        let (id, text) = (id_in(own.id)?, text_in(own.text)?);
+        let effective = self.first_cycle(&own.customer, &id, &own.effective).await?;
         let grant = ClauseGrant { id, text, benefit, effective, months: own.months };
         self.grant(&caller, &own.customer, GrantRequest::Clause(grant)).await
     }
@@ -53,7 +65,8 @@ impl Amendments for AmendmentsService {
             return Err(ApiError::invalid("`forever` cannot be combined with `months`; set one of them").into());
         }
         let months = (!own.forever).then_some(own.months.unwrap_or(1));
-        let (id, text, effective) = (id_in(own.id)?, text_in(own.text)?, wire::cycle_in(&own.effective)?);
+        let (id, text) = (id_in(own.id)?, text_in(own.text)?);
+        let effective = self.first_cycle(&own.customer, &id, &own.effective).await?;
         let grant = ClauseGrant { id, text, benefit, effective, months };
         self.grant(&caller, &own.customer, GrantRequest::Clause(grant)).await
     }
@@ -84,6 +97,16 @@ impl Amendments for AmendmentsService {
 }
 
 impl AmendmentsService {
+    async fn first_cycle(&self, root: &str, id: &str, effective: &str) -> Result<Option<CycleId>, ApiError> {
+        if effective != "first_charge" {
+            return wire::cycle_in(effective);
+        }
+        let (context, root, id) = (&self.0, wire::account_in(root)?, id.to_owned());
+        let (view, blobs) = (wire::read_of(context, &root, None).await?.1.view, context.catalogues.clone());
+        amendment::newest_catalogue(context, &view, &*view.hierarchy(&root)?).await?;
+        texts::on_worker(context, move || view.first_charge(&root, &id, blobs.as_ref())).await.map(Some)
+    }
+
     async fn grant(&self, caller: &Caller, root: &str, request: GrantRequest) -> Result<Response<GrantReply>, Status> {
         amendment::check_may_amend(caller)?;
         let (context, root) = (&self.0, wire::account_in(root)?);
@@ -100,13 +123,17 @@ async fn prepare(
     root: AccountId,
     request: GrantRequest,
 ) -> Result<(GrantReply, Option<Command>), ApiError> {
-    let view = wire::read_of(context, &root, None).await?.1.view;
+    let (view, documents) = match request.needs_invoices() {
+        true => after_pending_bills(context, &root).await?,
+        false => (wire::read_of(context, &root, None).await?.1.view, Vec::new()),
+    };
     let hierarchy = view.hierarchy(&root)?;
     let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
     let (current, blobs) = (hierarchy.calendar.cycle_at(caller::now(context)), context.catalogues.clone());
     let read = view.clone();
     let (amendment, clause) =
-        texts::on_worker(context, move || read.grant(&root, &request, current, blobs.as_ref())).await?;
+        texts::on_worker(context, move || read.grant_after(&root, (&request, &documents), current, blobs.as_ref()))
+            .await?;
 
     let amount = match &clause.mechanism {
         Mechanism::Credit(own) => Some(own.amount),
@@ -123,6 +150,26 @@ async fn prepare(
         warnings: amendment.warnings.iter().map(ToString::to_string).collect(),
     };
     Ok((reply, amendment.effective.map(|_| view.grant_command(amendment)).transpose()?))
+}
+
+/// The customer and the documents of its open cycles. A purchase bill that is ready is issued first, so that the result
+/// of a grant does not depend on how quickly it follows a subscription.
+async fn after_pending_bills(context: &Arc<Context>, root: &AccountId) -> Result<(Arc<View>, Vec<BillBody>), ApiError> {
+    let (deadline, mut has_asked) = (Instant::now() + BILL_PATIENCE, false);
+    while Instant::now() < deadline {
+        let view = wire::read_of(context, root, None).await?.1.view;
+        let cycles = view.cycles(root)?;
+        if !has_asked && cycles.run.is_none() && view.awaits_purchase_bill(root)? {
+            let cycle = cycles.calendar.cycle_at(view.stamp);
+            let run = Command::StartBillingRun { root: root.clone(), cycle, cause: Cause::Purchases };
+            shard_client::execute_in(context, slot_of(root.as_str()), &[run]).await?;
+            has_asked = true;
+        } else if let Some(documents) = billing::open_documents(context, &view, root).await? {
+            return Ok((view, documents));
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+    Err(ApiError::unavailable(format!("a bill of '{root}' is still being computed; try again")))
 }
 
 fn id_in(id: String) -> Result<String, ApiError> {

@@ -13,7 +13,8 @@ use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::billing::difference::after_refunds;
+use reckoner_shard::billing::bill::{BillBody, Line, LineKind};
+use reckoner_shard::billing::difference::{after, further};
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::plan_purchases::charged_ahead;
@@ -45,6 +46,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// What a request costs, in the currency of its payer's bill.
 struct Preview {
     due: Money,
+    /// The increase of the charges for usage that is already counted.
+    usage_due: Option<Money>,
     estimates: [Money; 2],
     currency: Currency,
     payer: Option<AccountId>,
@@ -184,7 +187,15 @@ async fn prepare(
         }
         let late = (is_over && is_at_once)
             .then(|| format!("cycle {cycle} has ended, so this subscription change is billed when that cycle closes"));
+        let usage = preview.usage_due.map(|amount| {
+            format!(
+                "this change makes usage that is already counted cost more, which adds {} to the bill for {cycle}; \
+                 `keep_included: true` on an allowance keeps its usage included, unless the change lowers the fees",
+                amount.in_currency(currency)
+            )
+        });
         let reply = SubscriptionReply {
+            usage_due: preview.usage_due.map(|amount| amount.digits(currency)),
             verdict: "planned".to_owned(),
             effective: amendment.effective.map(|day| day.date().to_string()).unwrap_or_default(),
             due: due.digits(currency),
@@ -196,7 +207,7 @@ async fn prepare(
                 .into_iter()
                 .filter(|own| own.id == id)
                 .collect(),
-            warnings: amendment.warnings.iter().map(ToString::to_string).chain(late).collect(),
+            warnings: amendment.warnings.iter().map(ToString::to_string).chain(late).chain(usage).collect(),
         };
         Ok::<_, ApiError>((amendment, reply, preview))
     });
@@ -210,7 +221,8 @@ fn preview(
     contracts: [Option<&Contract>; 2],
     (id, day, cycle): (&str, Timestamp, CycleId),
 ) -> Result<Preview, FoldError> {
-    let mut input = source.fold.input();
+    let earlier = if cycle == source.fold.cycle { &source.earlier[..] } else { &[] };
+    let mut input = after(source.fold.input(), earlier);
     if cycle != source.fold.cycle {
         input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
     }
@@ -219,21 +231,33 @@ fn preview(
     let exchange =
         contracts[1].zip(payer).and_then(|(own, payer)| own.exchange(payer, cycle, &input.hierarchy.calendar));
 
+    let exchange = payer.and_then(|payer| input.settled.get(payer)).cloned().unwrap_or(exchange);
+    let sum = |bills: &[BillBody], amount: fn(&BillBody) -> i128| {
+        bills.iter().filter(|bill| Some(&bill.payer) == payer).map(amount).sum::<i128>()
+    };
     let [before, after] = contracts.map(|contract| {
         let input = FoldInput { contract, ..input.clone() };
-        let estimate = fold(&input)?.into_iter().find(|body| Some(&body.payer) == payer);
-        Ok((charged_ahead(&input, id, day)?, estimate.map_or(Money::ZERO, |body| body.payable)))
+        let (bills, without_usage) = (fold(&input)?, fold(&FoldInput { counters: Vec::new(), ..input.clone() })?);
+        let (estimate, listed) = (sum(&bills, |bill| bill.payable.0), sum(&bills, usage_at_list_prices));
+        // An amount that a credit note has returned does not come back a second time.
+        let withheld = sum(&further(&input, bills, earlier)?, |bill| bill.already_refunded.0);
+        Ok([
+            estimate,
+            charged_ahead(&input, id, day)?.0 + withheld,
+            listed,
+            estimate - sum(&without_usage, |bill| bill.payable.0),
+        ])
     });
-    let (before, after): ((Money, Money), (Money, Money)) = (before?, after?);
-    let currency = exchange.map_or(input.catalogue.currency, |own| own.to);
+    let (before, after) = (before?, after?);
+    let [_, due, listed, usage] = std::array::from_fn(|at| Money(after[at] - before[at]));
+    let currency = exchange.map_or(input.catalogue.currency, |exchange| exchange.to);
+    let usage_due = (listed > Money::ZERO).then_some(usage.max(Money::ZERO));
+    Ok(Preview { due, usage_due, estimates: [before[0], after[0]].map(Money), currency, payer: payer.cloned() })
+}
 
-    // What refunds have paid back of this cycle's bills does not come back a second time.
-    let refunds =
-        source.earlier.iter().filter(|own| own.refund.is_some() && (own.cycle, Some(&own.payer)) == (cycle, payer));
-    let refunded = Money(refunds.map(|own| own.payable.0).sum());
-    let relief = |cost: Money| after_refunds(cost, refunded).map_or(0, |paid| paid.0 - cost.0);
-    let due = Money(after.0.0 - before.0.0 + relief(after.1) - relief(before.1));
-    Ok(Preview { due, estimates: [before.1, after.1], currency, payer: payer.cloned() })
+fn usage_at_list_prices(bill: &BillBody) -> i128 {
+    let is_counted = |line: &&Line| line.kind() == LineKind::Usage && line.quantity.is_some();
+    bill.lines.iter().filter(is_counted).map(|line| line.amount.0).sum()
 }
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {

@@ -1,4 +1,4 @@
-//! May this customer still? What is left of allowances, free units, credits and prepayments is read off one fold of the
+//! May this customer still? What is left of allowances, free units, credits and prepayments is read off folds of the
 //! cycle, so it is what the bill will say.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::{AllowanceReply, AllowanceRequest, AllowanceRow};
 use reckoner_shard::base::id::{AccountId, ClauseId, PriceId};
-use reckoner_shard::base::money::{Money, Quantity};
+use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::bill::{BillBody, Source};
+use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::fold::{GrantsLeft, fold_with_grants};
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_shard::billing::input::FoldError;
 use reckoner_shard::contract::subscription::Subscription;
 use reckoner_shard::contract::terms::{Clause, Mechanism};
 use reckoner_shard::machine::fold_source::FoldSource;
+use reckoner_shard::machine::wallets::Wallets;
 use reckoner_shard::pricing::catalogue::SkuIndex;
 use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::pool::SplitKey;
@@ -41,18 +43,23 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
         .into());
     }
 
-    // Without the cycle's interim bills the fold tells the whole of it, and not the difference to them.
-    let mut source = billing::source(context, &read.view, &root, cycle, FoldScope::Now).await?.fold;
-    source.earlier.clear();
+    let billing::Source { fold: source, earlier, .. } =
+        billing::source(context, &read.view, &root, cycle, FoldScope::Now).await?;
+    let instant = caller::now(context);
     let rows = workers::run(context.workers.as_ref(), move || {
-        let folded = fold_with_grants(&source.input());
-        let (bodies, grants) = folded.map_err(|error| ApiError::Broken { message: error.to_string() })?;
+        let (input, broken) =
+            (after(source.input(), &earlier), |error: FoldError| ApiError::Broken { message: error.to_string() });
+        let (bodies, grants) = fold_with_grants(&input).map_err(broken)?;
         let mut rows = of_plans(&source, &grants, &request, now)?;
         if !request.sku.is_empty() {
             rows.extend(free_units(&source, &bodies, &request)?);
         }
         let clauses = source.contract.iter().flat_map(|own| &own.contract.clauses);
-        rows.extend(clauses.filter_map(|clause| balance(&source, &bodies, clause)));
+        let at_close = Wallets::after(&input, &bodies);
+        if clauses.clone().any(|clause| at_close.left(clause).is_some()) {
+            let current = Wallets::at(&source, &earlier, instant).map_err(broken)?;
+            rows.extend(clauses.filter_map(|clause| balance(&source, [&current, &at_close], clause)));
+        }
         Ok::<_, ApiError>(rows)
     });
     Ok(AllowanceReply {
@@ -104,6 +111,7 @@ fn of_plans(
         granted: Quantity(granted).to_string(),
         left: Some(Quantity(left).to_string()),
         subscription: subscription.to_string(),
+        left_at_close: None,
     };
     Ok(sums.into_iter().map(row).collect())
 }
@@ -149,6 +157,7 @@ fn free_units(
                 unit: sku.unit.to_string(),
                 granted: units.to_string(),
                 left,
+                left_at_close: None,
                 subscription: String::new(),
             }
         },
@@ -157,30 +166,24 @@ fn free_units(
 }
 
 /// A credit or prepayment that is in force.
-fn balance(source: &FoldSource, bodies: &[BillBody], clause: &Clause) -> Option<AllowanceRow> {
-    let (kind, word, amount) = match &clause.mechanism {
-        Mechanism::Credit(credit) => (BalanceKind::Credit, "credit", credit.amount),
-        Mechanism::Prepayment(prepayment) => (BalanceKind::Prepayment, "prepayment", prepayment.amount),
+fn balance(source: &FoldSource, wallets: [&Wallets; 2], clause: &Clause) -> Option<AllowanceRow> {
+    let (word, amount) = match &clause.mechanism {
+        Mechanism::Credit(credit) => ("credit", credit.amount),
+        Mechanism::Prepayment(prepayment) => ("prepayment", prepayment.amount),
         _ => return None,
     };
     if !clause.is_active(source.cycle, &source.hierarchy.calendar) {
         return None;
     }
-    let (key, currency) = (BalanceKey::new(kind, clause.id.as_str()), source.catalogue.currency);
-    let changes = bodies.iter().flat_map(|body| &body.balances).filter(|own| own.key == key).map(|own| own.change.0);
-    let used = source.balances.get(&key).map_or(0, |before| before.0) + changes.sum::<i128>();
-
-    // What a refund leaves of a prepayment is known only inside a fold that draws on it.
-    let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
-    let is_refunded =
-        [purchase.refunded(), purchase.refunded_use()].iter().any(|key| source.balances.contains_key(key));
-    let left = (!is_refunded).then(|| Money((amount.0 - used).max(0)).digits(currency));
+    let currency = source.catalogue.currency;
+    let [left, left_at_close] = wallets.map(|wallets| Some(wallets.left(clause)?.digits(currency)));
     Some(AllowanceRow {
         kind: word.into(),
         id: clause.id.to_string(),
         unit: currency.to_string(),
         granted: amount.digits(currency),
         left,
+        left_at_close,
         subscription: String::new(),
     })
 }

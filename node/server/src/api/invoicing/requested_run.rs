@@ -75,6 +75,7 @@ impl RequestedRun<'_> {
         let bill = |body: &BillBody| {
             let kind = match body.payer == preview.bodies[0].payer {
                 true if body.is_void() => Kind::Void,
+                true if body.refund.is_some() => Kind::Refund,
                 true => run,
                 false => Kind::Correction,
             };

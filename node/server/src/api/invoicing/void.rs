@@ -7,6 +7,7 @@ use reckoner_sdk::proto::{IssuedReply, VoidRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::bill::postings;
 use reckoner_shard::billing::kind::{Cause, Kind, Void};
 use reckoner_shard::contract::document::ContractDocument;
@@ -94,7 +95,9 @@ fn notes(Preview { view, bodies }: &Preview) -> Result<Vec<String>, Refusal> {
         notes.push("the new bill uses the customer's current profile, which has changed".to_owned());
     }
     if run.inputs.contract.map(|(_, hash)| hash) != voided.contract.as_ref().and_then(|own| own.own_hash()) {
-        notes.push(match view.contracts(root)?.iter().find(|own| own.effective > cycle) {
+        let (versions, corrected) = (view.contracts(root)?, run.inputs.contract.map_or(0, |(version, _)| version));
+        let mut in_force = versions.chunk_by(|one, next| one.effective == next.effective).filter_map(<[_]>::last);
+        notes.push(match in_force.find(|version| version.effective > cycle && version.version < corrected) {
             Some(next) => format!(
                 "the corrected contract applies until the next version starts in {}; correct that version separately",
                 next.effective
@@ -104,7 +107,14 @@ fn notes(Preview { view, bodies }: &Preview) -> Result<Vec<String>, Refusal> {
     } else if run.inputs.catalogue_hash == voided.catalogue.hash {
         notes.push("the new bill has the same contract and catalogue as the voided one".to_owned());
     }
-    if bodies.get(1).is_some_and(|body| body.is_void()) {
+    let (credit_notes, bills): (Vec<&BillBody>, Vec<_>) =
+        bodies.iter().filter(|body| body.is_void()).partition(|body| body.rated_lines().is_empty());
+    if !credit_notes.is_empty() {
+        notes.push(
+            "the credit notes are voided too, and issued again as far as the new bill has their charges".to_owned(),
+        );
+    }
+    if bills.len() > 1 {
         notes.push(format!("all of the payer's bills for {cycle} are voided, so that one new bill has the right tax"));
     }
     if bodies.iter().any(|body| !body.is_void() && body.payer == voided.payer && body.difference.is_some()) {

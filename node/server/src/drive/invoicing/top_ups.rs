@@ -3,6 +3,7 @@
 
 use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Reason;
@@ -16,7 +17,8 @@ use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
 /// One customer's turn ends after so many attempts. The next check continues.
-const ATTEMPTS_MAX: usize = 32;
+const ATTEMPTS_MAX: usize = 64;
+const BILL_WAIT: Duration = Duration::from_millis(20);
 
 /// Tops up the low prepayments of some customers, each in its current cycle.
 pub async fn buy_all(context: &Arc<Context>, shard: &Shard, customers: Vec<(AccountId, CycleId)>) {
@@ -36,9 +38,15 @@ async fn buy(
     // Charges beyond the old balance draw on a top-up at once, so one top-up may not be enough.
     for _ in 0..ATTEMPTS_MAX {
         let view = shard.view(Some(slot_of(root.as_str()))).await?.view;
+        let Some(documents) = billing::open_documents(context, &view, root).await? else {
+            tokio::time::sleep(BILL_WAIT).await;
+            continue;
+        };
         let source = billing::source(context, &view, root, cycle, FoldScope::Now).await?.fold;
         let (read, blobs) = (view.clone(), context.catalogues.clone());
-        let due = workers::run(context.workers.as_ref(), move || read.due_top_up(&source, blobs.as_ref())).await??;
+        let due =
+            workers::run(context.workers.as_ref(), move || read.due_top_up_after(&source, &documents, blobs.as_ref()))
+                .await??;
         let Some(amendment) = due else { break };
         let (mut outcomes, _) = shard.command(&[view.grant_command(amendment)?]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()

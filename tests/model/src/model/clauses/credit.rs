@@ -59,7 +59,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     });
     let mut left = draft.usable(draft.left(&balance, draft.topped_up(&balance, clause)));
     for item in order {
-        let off = draft.net(item).min(left.clone()).max(whole(0));
+        let off = super::settled_amounts::allowed(draft, clause, item, draft.net(item).min(left.clone()).max(whole(0)));
         draft.add(clause, item, None, -off.clone());
         draft.post(&balance, off.clone());
         left -= off;

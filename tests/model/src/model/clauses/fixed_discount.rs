@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::model::balance::{name, of_payer};
 use crate::model::draft::Draft;
+use crate::model::exact::Total as _;
 use crate::model::exact::whole;
 use crate::model::refunds::of;
 use crate::model::series::{number, text};
@@ -20,7 +21,10 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let left = if lasting { draft.usable(left) } else { amount };
         let items = draft.chosen(clause, payer.as_deref());
         let before: Vec<_> = items.iter().map(|item| draft.net(*item)).collect();
-        let off = draft.take_off(clause, &items, left);
+        let most = draft.line_of(left).min(draft.usable(before.iter().map(|net| net.clone().max(whole(0))).total()));
+        let parts = super::settled_amounts::divided(draft, clause, &items, &most);
+        let off = parts.iter().total();
+        items.iter().zip(parts).for_each(|(item, part)| draft.add(clause, *item, None, -part));
         if lasting {
             draft.post(&balance, off);
             for (item, before) in items.into_iter().zip(before) {

@@ -2,6 +2,9 @@
 
 use serde_json::Value;
 
+use super::repriced_months::annual_volume_price;
+use crate::model::balance::{of_months, of_payer};
+use crate::model::calendar::months;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, exact, whole};
 use crate::model::measure::Span;
@@ -44,6 +47,7 @@ pub fn minimum(draft: &mut Draft<'_>, clause: &Value) {
             continue;
         }
         let missing = &least - before_credits(draft, &of_now(draft, &items));
+        note_minimum(draft, clause, &items, payer.as_deref(), -&missing);
         let account = payer.or(only.clone()).unwrap_or_else(|| draft.bearer(clause));
         draft.charge(clause, &account, missing.max(whole(0)));
     }
@@ -56,5 +60,21 @@ pub fn maximum(draft: &mut Draft<'_>, clause: &Value) {
         let items = draft.chosen(clause, payer.as_deref());
         let over = before_credits(draft, &of_now(draft, &items)) - &most;
         draft.take_off(clause, &items, over.max(whole(0)));
+    }
+}
+
+/// Notes what a minimum counted of annual volume prices, and by how much the cycle exceeds it.
+fn note_minimum(draft: &mut Draft<'_>, clause: &Value, items: &[usize], payer: Option<&str>, excess: Exact) {
+    let (id, mut is_counted) = (text(&clause["id"], ""), false);
+    for item in of_now(draft, items) {
+        let amount = before_credits(draft, &[item]);
+        if annual_volume_price(draft, item).is_some() && amount > whole(0) {
+            draft.tallies.count(item, id, "spend", amount);
+            is_counted = true;
+        }
+    }
+    if is_counted {
+        let name = of_payer(&of_months("tally", id, months(draft.cycle), draft.year_begins + 12), payer);
+        draft.post(&name, draft.line_of(excess).max(whole(0)));
     }
 }

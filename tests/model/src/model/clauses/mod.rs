@@ -10,6 +10,8 @@ pub mod limits;
 pub mod percent;
 pub mod prepayment;
 pub mod private_rate;
+pub mod repriced_months;
+pub mod settled_amounts;
 pub mod tax;
 pub mod tiered_rate;
 pub mod usage_commitment;

@@ -58,10 +58,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let covered = rounded(&(&balance / (whole(1) - &share)), SCALE).min(total.clone());
         (draft.usable(covered), balance.clone())
     };
+    let charges = super::settled_amounts::divided(draft, clause, &items, &settled);
+    let allowed: Exact = charges.iter().total();
+    let (drawn, settled) = (if allowed < settled { pays(&allowed) } else { drawn }, allowed);
     let least = ten_to(-if is_by_line(draft.catalogue) { decimals(draft.catalogue) } else { SCALE });
     let drawn = draft.line_of(drawn).max(least).min(balance).min(settled.clone());
     // Each item's part of what is settled is its part of the discount and of what is drawn.
-    let charges = draft.divided(&settled, &nets);
     let paid = draft.divided(&drawn, &charges);
     for ((item, charge), paid) in items.into_iter().zip(charges).zip(paid) {
         draft.add(clause, item, None, -(charge - &paid));

@@ -38,6 +38,9 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         changes.sort();
         for ((item, slice), off) in changes {
             let off = off.min(draft.net(item).max(whole(0)));
+            if off != whole(0) {
+                draft.private_rates.insert(item, (clause.clone(), number(&clause["rate"], "0")));
+            }
             draft.add(clause, item, Some(slice), -off);
         }
     }

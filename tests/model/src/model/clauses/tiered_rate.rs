@@ -48,17 +48,18 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
                 met[at].push((part, rate.clone()));
             }
         }
-        let mut changes: Vec<(usize, Exact)> = Vec::new();
+        let mut changes: Vec<(usize, Exact, Option<Exact>)> = Vec::new();
         for (ladder, met) in ladders.iter().zip(met) {
             changes.extend(meet(draft, clause, ladder, met));
         }
 
         // What is raised first can be taken off then, in the order of the lines.
-        changes.sort_by_key(|(slice, saved)| (*saved > whole(0), *slice));
+        changes.sort_by_key(|(slice, saved, _)| (*saved > whole(0), *slice));
         let item_of: BTreeMap<usize, usize> = slices.iter().map(|(_, item, slice)| (*slice, *item)).collect();
-        for (slice, off) in changes {
+        for (slice, off, rate) in changes {
             let item = item_of[&slice];
             let off = off.min(draft.net(item).max(whole(0)));
+            draft.private_rates.extend(rate.filter(|_| !off.is_zero()).map(|rate| (item, (clause.clone(), rate))));
             draft.add(clause, item, Some(slice), -off);
         }
     }
@@ -85,7 +86,12 @@ pub(super) fn ladders(draft: &Draft<'_>, slices: &[(String, usize, usize)]) -> V
 }
 
 /// Cuts a ladder's units at its own and at the private bounds, in one order; what each slice then saves.
-fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact, Exact)>) -> Vec<(usize, Exact)> {
+fn meet(
+    draft: &Draft<'_>,
+    clause: &Value,
+    ladder: &Ladder,
+    mut met: Vec<(Exact, Exact)>,
+) -> Vec<(usize, Exact, Option<Exact>)> {
     let mut changes = Vec::new();
     for (_, members) in ladder {
         let weights: Vec<Exact> = members.iter().map(|slice| draft.lines[*slice].quantity.clone()).collect();
@@ -115,7 +121,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
             let units: Vec<Exact> = cuts.iter().map(|(own, _)| own[at].clone()).collect();
             if units.iter().all(Exact::is_zero) {
                 // A flat part without units: at a rate a unit it is nothing.
-                changes.push((*slice, draft.line_of(current)));
+                changes.push((*slice, draft.line_of(current), None));
                 continue;
             }
             for (cut, public) in divided(&current, &units, SCALE).unwrap_or_default().into_iter().enumerate() {
@@ -135,7 +141,9 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
                 if saved > whole(0) || clause["may_raise"] == true {
                     let saved = draft.line_of(saved);
                     let parts = draft.divided(&saved, if saved > whole(0) { &publics } else { &units });
-                    changes.extend(indexes.into_iter().map(|at| members[at]).zip(parts));
+                    changes.extend(
+                        indexes.into_iter().zip(parts).map(|(at, part)| (members[at], part, Some(private.clone()))),
+                    );
                 }
             }
         }

@@ -2,15 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, TaxAmount, TaxKey, converted, divide, key_of};
-use super::charges::{Charge, reversed_charges};
-use super::{Balances, is_of_bill};
-use crate::base::money::{Money, Rate, checked_sum};
-use crate::base::wide::{Rounding, multiply_divide};
+use super::charges::{Balances, Charge, reversed_charges};
+use crate::base::money::{Money, checked_sum};
 use crate::billing::adjustments::paid_terms::taxes_of;
 use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
+use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::open_items::amounts::{
+    Amounts, ByCharge, ChargeKey, MinorUnit, TaxAmount, TaxKey, converted, divide, key_of, with_taxes,
+};
+use crate::billing::open_items::selection::is_proration_credit;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
 
@@ -103,20 +105,6 @@ pub(super) fn credited(documents: &[&BillBody], charged: &Amounts) -> Option<Amo
     Some(credited)
 }
 
-/// Tells the lines that credit a fee of an earlier cycle, and their taxes. They are no part of the bill's own charges.
-/// A further bill of a cycle does not keep the two apart, so it has none.
-pub(super) fn is_proration_credit(bill: &BillBody) -> impl Fn(&Line) -> bool {
-    let fees = bill.lines.iter().filter(|line| matches!(line.source, Source::Fee { .. }) && bill.difference.is_none());
-    let items: BTreeSet<u32> = fees.filter(|line| line.rate.is_none()).filter_map(|line| line.item).collect();
-    let services: BTreeSet<&str> = items.iter().map(|item| &*bill.items[*item as usize].series.service).collect();
-    move |line| match (&line.source, bill.item(line)) {
-        (Source::Clause { base, .. }, Some(item)) if line.stage == Stage::Tax => {
-            *base < Money::ZERO && services.contains(&*item.series.service)
-        }
-        _ => line.item.is_some_and(|item| items.contains(&item)),
-    }
-}
-
 /// The credit notes for an old fee that a plan change has transferred to the new fees of this bill. They count with the
 /// taxes of a fee that outlasts the cycle, and otherwise with their own. `None` on overflow.
 pub(super) fn transferred_credits(bill: &BillBody) -> Option<Vec<Charge>> {
@@ -163,25 +151,8 @@ pub(super) fn charges_of(bill: &BillBody, balance: &BalanceKey) -> BTreeSet<Char
     lines.filter_map(|line| bill.item(line)).map(key_of).collect()
 }
 
-/// Some net amounts with the tax lines that their reversal had. `None` on overflow.
-fn with_taxes(billed: &BillBody, nets: &ByCharge, taxes: &[PaidTax]) -> Option<Amounts> {
-    let (mut all, unit) = (Amounts::default(), MinorUnit::of(billed));
-    nets.iter().for_each(|(key, net)| _ = all.service(&key.0.service).charges.insert(key.clone(), *net));
-    let whole = Rate::ONE.0 + taxes.iter().map(|tax| (-tax.share.0).max(0)).sum::<i128>();
-    for service in all.0.values_mut() {
-        let net = service.gross();
-        for PaidTax { clause, text, share } in taxes {
-            let (rate, divisor) = (share.0.abs(), if share.0 < 0 { whole } else { Rate::ONE.0 });
-            let amount = unit.round(multiply_divide(net, rate, divisor, Rounding::HalfUp)?);
-            let base = multiply_divide(net, Rate::ONE.0, divisor, Rounding::HalfUp)?;
-            let key =
-                TaxKey { clause: clause.clone(), text: text.clone(), is_in_prices: false, rate: Some(Rate(rate)) };
-            if share.0 < 0 {
-                let in_prices = TaxKey { is_in_prices: true, rate: None, ..key.clone() };
-                service.taxes.insert(in_prices, TaxAmount { base: net, amount: -amount });
-            }
-            service.taxes.insert(key, TaxAmount { base, amount });
-        }
-    }
-    Some(all)
+/// Tells the credit notes of one bill among other documents.
+pub(super) fn is_of_bill(billed: &BillBody, number: u64) -> impl Fn(&&BillBody) -> bool + use<> {
+    let hash = body_hash(&encode(billed));
+    move |own| own.refund.as_ref().is_some_and(|own| own.body == hash && own.number == number)
 }

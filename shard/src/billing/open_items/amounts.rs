@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::base::id::{ClauseId, SkuId};
 use crate::base::money::{Money, Rate, SCALE};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
+use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BillBody, CounterValue, Item, Line, Source};
 use crate::billing::rating::attribute::{in_steps, prorata, prorata_steps};
 use crate::pricing::order::Stage;
@@ -16,14 +17,14 @@ use crate::usage::series::SeriesKey;
 const AMOUNT_MAX: i128 = power_of_ten(18 + SCALE);
 
 /// Names a charge across the documents of a cycle.
-pub(super) type ChargeKey = (SeriesKey, SkuId);
+pub(in crate::billing) type ChargeKey = (SeriesKey, SkuId);
 
 /// A number for each of some charges.
-pub(super) type ByCharge = BTreeMap<ChargeKey, i128>;
+pub(in crate::billing) type ByCharge = BTreeMap<ChargeKey, i128>;
 
 /// Names a tax line within a service.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TaxKey {
+pub(in crate::billing) struct TaxKey {
     pub clause: ClauseId,
     pub text: Arc<str>,
     /// This is the line that takes an included tax off again. It has no rate.
@@ -31,15 +32,15 @@ pub(super) struct TaxKey {
     pub rate: Option<Rate>,
 }
 
-#[derive(Clone, Copy, Default)]
-pub(super) struct TaxAmount {
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(in crate::billing) struct TaxAmount {
     pub base: i128,
     pub amount: i128,
 }
 
 /// The amounts of one service, in the currency of the payable.
-#[derive(Clone, Default)]
-pub(super) struct ServiceAmounts {
+#[derive(Clone, Default, PartialEq)]
+pub(in crate::billing) struct ServiceAmounts {
     /// After discounts, credits and prepayments, so this is the part that was paid in money.
     pub charges: ByCharge,
     /// In whole minor units.
@@ -47,12 +48,12 @@ pub(super) struct ServiceAmounts {
 }
 
 /// Amounts by service.
-#[derive(Clone, Default)]
-pub(super) struct Amounts(pub BTreeMap<String, ServiceAmounts>);
+#[derive(Clone, Default, PartialEq)]
+pub(in crate::billing) struct Amounts(pub BTreeMap<String, ServiceAmounts>);
 
 /// The minor unit of a document's currency, to which credit notes are rounded.
 #[derive(Clone, Copy)]
-pub(super) struct MinorUnit(i128);
+pub(in crate::billing) struct MinorUnit(pub i128);
 
 impl MinorUnit {
     pub fn of(body: &BillBody) -> MinorUnit {
@@ -69,9 +70,23 @@ impl MinorUnit {
     }
 
     /// `amount * part / whole`, rounded. `part` is not much larger than `whole`.
-    fn share(self, amount: i128, part: i128, whole: i128) -> i128 {
+    pub fn share(self, amount: i128, part: i128, whole: i128) -> i128 {
         let exact = multiply_divide(amount, part, whole, Rounding::HalfUp).unwrap_or(amount);
         multiply_divide(exact, 1, self.0, Rounding::HalfUp).map_or(exact, |units| units * self.0)
+    }
+
+    /// Removes the error that a conversion leaves in the last decimals.
+    pub fn clean(self, amount: i128) -> i128 {
+        MinorUnit((self.0 / 10_000).max(1)).round(amount)
+    }
+
+    pub fn round_up(self, amount: i128) -> i128 {
+        -(-self.clean(amount)).div_euclid(self.0) * self.0
+    }
+
+    /// Whether a difference can come from rounding a net amount and its tax.
+    pub fn is_rounding(self, difference: i128) -> bool {
+        difference.abs() < 2 * self.0
     }
 
     /// Whether an amount rounds to a unit or more.
@@ -81,22 +96,26 @@ impl MinorUnit {
 }
 
 /// An amount of a body's lines in the currency of its payable. `None` if it is too large.
-pub(super) fn converted(body: &BillBody, amount: Money) -> Option<i128> {
+pub(in crate::billing) fn converted(body: &BillBody, amount: Money) -> Option<i128> {
     let amount = body.exchange.as_ref().map_or(Some(amount), |exchange| exchange.converted(amount))?;
     Some(amount.0).filter(|amount| amount.abs() < AMOUNT_MAX)
 }
 
 /// The inverse of [`converted`].
-pub(super) fn priced(body: &BillBody, amount: i128) -> Option<Money> {
+pub(in crate::billing) fn priced(body: &BillBody, amount: i128) -> Option<Money> {
     let rate = body.exchange.as_ref().map_or(Rate::ONE, |exchange| exchange.rate);
     multiply_divide(amount, Rate::ONE.0, rate.0, Rounding::HalfUp).map(Money)
 }
 
-pub(super) fn key_of(item: &Item) -> ChargeKey {
+pub(in crate::billing) fn key_of(item: &Item) -> ChargeKey {
     (item.series.clone(), item.sku.clone())
 }
 
 impl ServiceAmounts {
+    pub fn net(&self) -> i128 {
+        self.charges.values().sum()
+    }
+
     /// With taxes.
     pub fn gross(&self) -> i128 {
         self.charges.values().sum::<i128>() + self.taxes.values().map(|tax| tax.amount).sum::<i128>()
@@ -166,6 +185,42 @@ impl Amounts {
         other.0.iter().for_each(|(name, service)| self.service(name).add(service, sign));
     }
 
+    pub fn gross(&self) -> i128 {
+        self.0.values().map(ServiceAmounts::gross).sum()
+    }
+
+    pub fn nets(&self) -> impl Iterator<Item = (&ChargeKey, i128)> {
+        self.0.values().flat_map(|service| &service.charges).map(|(key, net)| (key, *net))
+    }
+
+    pub fn add_net(&mut self, key: &ChargeKey, amount: i128) {
+        *self.service(&key.0.service).charges.entry(key.clone()).or_default() += amount;
+    }
+
+    /// The amounts of a service, which are empty if it has none.
+    pub fn of(&self, service: &str) -> &ServiceAmounts {
+        static NONE: ServiceAmounts = ServiceAmounts { charges: BTreeMap::new(), taxes: BTreeMap::new() };
+        self.0.get(service).unwrap_or(&NONE)
+    }
+
+    pub fn minus(&self, other: &Amounts) -> Amounts {
+        let mut difference = self.clone();
+        difference.add(other, -1);
+        difference
+    }
+
+    /// Applies a function to every amount, and drops the zeros.
+    pub fn map(mut self, function: impl Fn(i128) -> i128) -> Amounts {
+        for service in self.0.values_mut() {
+            let taxes = service.taxes.values_mut().flat_map(|tax| [&mut tax.base, &mut tax.amount]);
+            service.charges.values_mut().chain(taxes).for_each(|amount| *amount = function(*amount));
+            service.charges.retain(|_, net| *net != 0);
+            service.taxes.retain(|_, tax| *tax != TaxAmount::default());
+        }
+        self.0.retain(|_, service| *service != ServiceAmounts::default());
+        self
+    }
+
     /// The net amount of a charge.
     pub fn net_of(&self, key: &ChargeKey) -> i128 {
         self.0.get(&key.0.service).and_then(|service| service.charges.get(key)).copied().unwrap_or_default()
@@ -231,7 +286,7 @@ impl Amounts {
 }
 
 /// Appends a line that credits a bill without naming a charge.
-pub(super) fn append_unallocated(body: &mut BillBody, number: u64, amount: Money) {
+pub(in crate::billing) fn append_unallocated(body: &mut BillBody, number: u64, amount: Money) {
     body.lines.push(Line { id: body.lines.len() as u32 + 1, ..refund_line(number, amount) });
 }
 
@@ -241,6 +296,34 @@ fn refund_line(number: u64, amount: Money) -> Line {
 }
 
 /// Divides an amount in proportion to `weights`.
-pub(super) fn divide(amount: i128, weights: &ByCharge) -> ByCharge {
+pub(in crate::billing) fn divide(amount: i128, weights: &ByCharge) -> ByCharge {
     weights.keys().cloned().zip(prorata(amount, &Vec::from_iter(weights.values().copied()))).collect()
+}
+
+/// Some net amounts with the tax lines that their reversal had. `None` on overflow.
+pub(in crate::billing) fn with_taxes(billed: &BillBody, nets: &ByCharge, taxes: &[PaidTax]) -> Option<Amounts> {
+    let (mut all, unit) = (Amounts::default(), MinorUnit::of(billed));
+    nets.iter().for_each(|(key, net)| _ = all.service(&key.0.service).charges.insert(key.clone(), *net));
+    let whole = Rate::ONE.0 + taxes.iter().map(|tax| (-tax.share.0).max(0)).sum::<i128>();
+    for service in all.0.values_mut() {
+        let net = service.gross();
+        for PaidTax { clause, text, share } in taxes {
+            let (rate, divisor) = (share.0.abs(), if share.0 < 0 { whole } else { Rate::ONE.0 });
+            let amount = unit.round(multiply_divide(net, rate, divisor, Rounding::HalfUp)?);
+            let base = multiply_divide(net, Rate::ONE.0, divisor, Rounding::HalfUp)?;
+            let key =
+                TaxKey { clause: clause.clone(), text: text.clone(), is_in_prices: false, rate: Some(Rate(rate)) };
+            if share.0 < 0 {
+                let in_prices = TaxKey { is_in_prices: true, rate: None, ..key.clone() };
+                service.taxes.insert(in_prices, TaxAmount { base: net, amount: -amount });
+            }
+            service.taxes.insert(key, TaxAmount { base, amount });
+        }
+    }
+    Some(all)
+}
+
+/// `amount * part / whole`, or `amount` itself if `whole` is not above zero.
+pub(in crate::billing) fn scaled(amount: i128, part: i128, whole: i128) -> i128 {
+    (whole > 0).then(|| multiply_divide(amount, part, whole, Rounding::HalfUp)).flatten().unwrap_or(amount)
 }

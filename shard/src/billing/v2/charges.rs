@@ -11,12 +11,13 @@ use crate::base::wide::Rounding;
 use crate::billing::adjustments::paid_terms::taxes_of;
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BalanceChange, BillBody};
+use crate::billing::open_items::purchases::purchases;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 
-type Balances = BTreeMap<BalanceKey, Money>;
+pub(in crate::billing) type Balances = BTreeMap<BalanceKey, Money>;
 
 /// A charge that was paid in money and that later bills can reverse.
-pub(super) struct Charge {
+pub(in crate::billing) struct Charge {
     /// The balance that records it.
     pub key: BalanceKey,
     /// The part that later bills have paid back in money, in the catalogue's currency and as it was priced: with taxes
@@ -81,4 +82,24 @@ pub(super) fn reversed_gross(billed: &BillBody, charges: &[Charge]) -> Option<Mo
         }
     }
     gross.round(decimals, Rounding::HalfUp)
+}
+
+/// The amounts of a bill that may still come back or pay for something, by the balance that notes credit notes against
+/// them, and in the order in which a credit note takes them. `None` on overflow.
+pub(in crate::billing) fn open_balances(billed: &BillBody, posted: &Balances) -> Option<Vec<(BalanceKey, Money)>> {
+    let mut open: Vec<(BalanceKey, Money)> = Vec::new();
+    for own in billed.balances.iter().filter(can_return).filter(|own| own.change > Money::ZERO) {
+        let key = own.key.refunded();
+        let stays = posted.get(&own.key).copied().unwrap_or_default().clamp(Money::ZERO, own.change);
+        match open.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, sum)) => *sum = sum.checked_add(stays)?,
+            None => open.push((key, stays)),
+        }
+    }
+    for (key, sum) in &mut open {
+        let unmet = posted.get(key).copied().unwrap_or_default();
+        *sum = sum.checked_sub(unmet)?.max(Money::ZERO);
+    }
+    open.extend(purchases(billed, posted)?);
+    Some(open)
 }

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::amounts::{Amounts, MinorUnit, ServiceAmounts, append_unallocated};
 use super::open_amounts::{charged, credited};
 use crate::base::money::{Money, checked_sum};
 use crate::billing::body::bill::BillBody;
+use crate::billing::open_items::amounts::{Amounts, MinorUnit, ServiceAmounts, append_unallocated};
 use crate::pricing::catalogue::Catalogue;
 
 /// Adds the lines that move credit notes to a further `bill` of a cycle. They add up to zero: the last one offsets the
 /// amount that the bill has as already refunded. `earlier` are the payer's bills and credit notes of the cycle. An
 /// amount that is too large to be allocated leaves the bill as it is.
-pub(in crate::billing) fn add_moves(bill: &mut BillBody, earlier: &[&BillBody]) {
+pub(super) fn add_moves(bill: &mut BillBody, earlier: &[&BillBody]) {
     append_or_leave(bill, earlier, |bill| {
         let (charges, credits) = open_after(bill, earlier)?;
         moves(charges, credits, bill.already_refunded.0, MinorUnit::of(bill))
@@ -21,7 +21,7 @@ pub(in crate::billing) fn add_moves(bill: &mut BillBody, earlier: &[&BillBody]) 
 
 /// The same for a cycle with charges of marketplace sellers, where it also decides what the bill withholds. Each
 /// seller and the operator has its own limit, and no credit note moves from one to another.
-pub(in crate::billing) fn add_moves_by_seller(bill: &mut BillBody, earlier: &[&BillBody], catalogue: &Catalogue) {
+pub(super) fn add_moves_by_seller(bill: &mut BillBody, earlier: &[&BillBody], catalogue: &Catalogue) {
     let mut withheld = 0;
     let is_moved = append_or_leave(bill, earlier, |bill| {
         let ((charges, credits), unit) = (open_after(bill, earlier)?, MinorUnit::of(bill));

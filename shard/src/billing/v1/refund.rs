@@ -5,16 +5,16 @@
 //! The limit undervalues reversals in two cases, and so allows refunds above the amount paid. It subtracts a tax that
 //! is included in the price, and it gives a converted bill's reversals the average tax rate of the bill.
 
-use super::charges::Charge;
-use super::{Balances, noted, open_balances};
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::body::bill::{BalanceChange, BillBody};
+use crate::billing::open_items::purchases::noted;
+use crate::billing::v2::charges::{Balances, Charge, open_balances};
 use crate::pricing::order::Stage;
 
 /// The value of the reversals in the bill's currency. `None` on overflow.
-pub(super) fn reversed_gross(billed: &BillBody, others: &[&BillBody], charges: &[Charge]) -> Option<Money> {
+pub(in crate::billing) fn reversed_gross(billed: &BillBody, others: &[&BillBody], charges: &[Charge]) -> Option<Money> {
     let (decimals, mut net, mut taxes) = (billed.currency.minor_unit() as i32, Money::ZERO, Money::ZERO);
     for charge in charges {
         net = net.checked_add(charge.reversed)?;
@@ -39,7 +39,7 @@ pub(super) fn reversed_gross(billed: &BillBody, others: &[&BillBody], charges: &
 }
 
 /// The postings of a refund. It counts first as what may still come back or pay for something. `None` on overflow.
-pub(super) fn postings(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<BalanceChange>> {
+pub(in crate::billing) fn postings(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<BalanceChange>> {
     let open = open_balances(billed, posted)?;
     let worth = multiply_divide(amount.0, untaxed(billed)?.0, billed.payable.0, Rounding::HalfUp)?;
     let mut noted = noted(Money(worth), open.into_iter(), posted);

@@ -1,0 +1,221 @@
+//! Keeps credits, prepayments and coupons off the amounts that were already settled in money: those that a credit note
+//! has returned, and those that were invoiced before a grant.
+
+use std::collections::BTreeMap;
+
+use crate::base::money::{Money, Rate, SCALE};
+use crate::base::time::{DAY, Period};
+use crate::base::wide::power_of_ten;
+use crate::billing::body::bill::{Line, Source};
+use crate::billing::draft::{Draft, ItemIndex, Terms};
+use crate::billing::open_items::amounts::scaled;
+use crate::billing::rating::attribute::prorata;
+use crate::contract::grants::InvoicedFee;
+use crate::contract::invoiced::{EarlierInvoices, SettledAmounts, SettledCharge};
+use crate::contract::terms::{Clause, Mechanism};
+
+/// The most that a clause may take off each of some items. Items without a ceiling are left out.
+#[derive(Default)]
+pub(super) struct Ceilings {
+    amounts: BTreeMap<ItemIndex, i128>,
+    /// Credit notes are rounded, so a smaller excess must not change a bill.
+    tolerance: i128,
+}
+
+impl Ceilings {
+    pub fn limit(&self, index: &ItemIndex, part: i128) -> i128 {
+        self.amounts.get(index).copied().filter(|most| part - most >= self.tolerance).unwrap_or(part)
+    }
+}
+
+impl Terms<'_> {
+    /// The ceilings of a clause on the items that it applies to. It skips the credited amounts and those `invoiced`.
+    pub(super) fn ceilings(
+        &self,
+        clause: &Clause,
+        (indexes, drafts): (&[ItemIndex], &[Draft<'_>]),
+        invoiced: Option<&SettledAmounts>,
+    ) -> Ceilings {
+        let mut ceilings = Ceilings::default();
+        for settled in invoiced.into_iter().chain([&self.input.credited]).filter(|settled| !settled.0.is_empty()) {
+            ceilings.tolerance = 2 * self.minor_unit();
+            for (position, draft) in drafts.iter().enumerate().filter(|(_, draft)| settled.0.contains_key(draft.payer))
+            {
+                let items = indexes.iter().filter(|index| index.0 == position).map(|index| index.1);
+                for (item, most) in self.unsettled(clause, draft, items, settled) {
+                    let ceiling = ceilings.amounts.entry((position, item)).or_insert(most);
+                    *ceiling = most.min(*ceiling);
+                }
+            }
+        }
+        ceilings
+    }
+
+    /// Divides an amount by the `nets` of some items. An item at its ceiling passes the rest to the others.
+    pub(super) fn divided_within(
+        &self,
+        amount: Money,
+        (indexes, nets): (&[ItemIndex], &[i128]),
+        ceilings: &Ceilings,
+    ) -> Vec<i128> {
+        let mut parts = self.divided(amount, nets);
+        if ceilings.amounts.is_empty() {
+            return parts;
+        }
+        let (mut free, mut rest) = (Vec::from_iter(0..nets.len()), amount.0);
+        loop {
+            let full = Vec::from_iter(free.extract_if(.., |at| ceilings.limit(&indexes[*at], parts[*at]) < parts[*at]));
+            if full.is_empty() {
+                return parts;
+            }
+            for at in full {
+                parts[at] = ceilings.limit(&indexes[at], parts[at]);
+                rest -= parts[at];
+            }
+            let weights = Vec::from_iter(free.iter().map(|at| nets[*at]));
+            let shares = self.divided(Money(rest.min(weights.iter().sum())), &weights);
+            free.iter().zip(shares).for_each(|(at, share)| parts[*at] = share);
+        }
+    }
+
+    /// Lowers the `bases` of a percent coupon that was granted after some invoices of the cycle.
+    pub(super) fn limit_coupon(
+        &self,
+        clause: &Clause,
+        earlier: &EarlierInvoices,
+        draft: &Draft<'_>,
+        bases: &mut [(usize, Money)],
+    ) {
+        let uncredited = self.unsettled(clause, draft, bases.iter().map(|(item, _)| *item), &earlier.credited);
+        let months = clause.until.map(|until| i128::from(until.ordinal().saturating_sub(clause.effective.ordinal())));
+
+        // The limit also holds for the fee that replaces an invoiced one, or an upgrade would get a whole year free.
+        let invoiced = earlier.invoiced.0.get(draft.payer).into_iter().flat_map(BTreeMap::keys);
+        let invoiced = Vec::from_iter(invoiced.filter_map(|charge| match charge {
+            SettledCharge::Fee(fee) => Some(plan_subscription(&fee.subscription)),
+            _ => None,
+        }));
+        let covered = |line: &Line| match (&line.source, months) {
+            (Source::Fee { subscription, of, part, .. }, Some(months))
+                if invoiced.contains(&plan_subscription(subscription.as_str())) =>
+            {
+                scaled(line.amount.0, months_of(of, months).min(length(part)), length(part))
+            }
+            _ => line.amount.0,
+        };
+        for (item, base) in bases {
+            let price: i128 = draft.charged(*item).map(|line| line.amount.0).sum();
+            let covered: i128 = draft.charged(*item).filter(|line| line.amount > Money::ZERO).map(covered).sum();
+            base.0 = scaled(base.0, covered.min(price), price).min(uncredited.get(item).copied().unwrap_or(base.0));
+        }
+    }
+
+    /// The part of each of some items that lies above its `settled` amount, if it has one.
+    fn unsettled(
+        &self,
+        clause: &Clause,
+        draft: &Draft<'_>,
+        items: impl Iterator<Item = usize>,
+        settled: &SettledAmounts,
+    ) -> BTreeMap<usize, i128> {
+        let Some(settled) = settled.0.get(draft.payer) else { return BTreeMap::new() };
+        let amount = |charge: &SettledCharge, item| {
+            Some(self.before_later_discounts(clause, draft, item, settled.get(charge)?.0))
+        };
+        let (mut unsettled, mut groups) = (BTreeMap::new(), BTreeMap::<&SettledCharge, (i128, Vec<usize>)>::new());
+        let mut applies = vec![false; draft.net.len()];
+        items.for_each(|item| applies[item] = true);
+        for (item, net) in draft.net.iter().enumerate().filter(|(_, net)| **net > Money::ZERO) {
+            let fees = fees_of(draft, item);
+            if !fees.is_empty() {
+                let kept: i128 =
+                    fees.iter().filter_map(|(fee, price)| Some(amount(fee, item)?.min(*price).max(0))).sum();
+                unsettled.extend((kept > 0 && applies[item]).then_some((item, net.0 - kept)));
+            } else if let Some((charge, _)) =
+                self.names_of(draft, item).iter().find_map(|name| settled.get_key_value(name))
+            {
+                let (sum, members) =
+                    groups.entry(charge).or_insert_with(|| (-amount(charge, item).unwrap_or_default(), Vec::new()));
+                *sum += net.0;
+                members.extend(applies[item].then_some(item));
+            }
+        }
+        for (sum, members) in groups.into_values() {
+            let nets = Vec::from_iter(members.iter().map(|item| draft.net[*item].0));
+            unsettled.extend(members.into_iter().zip(prorata(sum, &nets)));
+        }
+        // A charge that is credited in full can have a fraction of a cent left.
+        for (item, most) in &mut unsettled {
+            let is_rounding = *most < self.minor_unit() && 2 * *most < draft.net[*item].0;
+            *most = if is_rounding { 0 } else { self.round_down(Money(*most)).0 };
+        }
+        unsettled
+    }
+
+    fn minor_unit(&self) -> i128 {
+        power_of_ten(SCALE - self.catalogue.currency.minor_unit())
+    }
+
+    fn names_of(&self, draft: &Draft<'_>, item: usize) -> [SettledCharge; 2] {
+        let (series, sku) = match draft.items.get(item).map(|index| &self.used[*index]) {
+            Some(used) => (used.series, self.catalogue.sku(used.sku).id.clone()),
+            None => {
+                let charge = &draft.charges[item - draft.items.len()];
+                (&charge.series, charge.clause.clone().into())
+            }
+        };
+        [SettledCharge::Item(series.clone(), sku), SettledCharge::Service(series.service.clone())]
+    }
+
+    /// A settled amount is net of all discounts, but a clause sees the charge before those of later stages.
+    fn before_later_discounts(&self, clause: &Clause, draft: &Draft<'_>, item: usize, amount: i128) -> i128 {
+        let stages =
+            self.stages.iter().skip_while(|stage| **stage != clause.stages()[0]).filter(|_| item < draft.items.len());
+        let later = stages
+            .flat_map(|stage| self.contract.clauses_of(*stage, self.cycle))
+            .skip_while(|other| other.id != clause.id)
+            .skip(1);
+        // A coupon that was granted after an invoice leaves the credited amounts alone itself.
+        let applies = |other: &Clause| {
+            self.holds(other, draft, item) && self.contract.invoiced.of(other.id.as_str(), self.cycle).is_empty()
+        };
+        later.fold(amount, |amount, other| match &other.mechanism {
+            Mechanism::Percent(percent) if percent.trigger.is_none() && applies(other) => {
+                scaled(amount, Rate::ONE.0, Rate::ONE.0 - percent.share.0)
+            }
+            _ => amount,
+        })
+    }
+}
+
+/// The fees of an item, each with its share of the item's price before credits and prepayments.
+fn fees_of(draft: &Draft<'_>, item: usize) -> Vec<(SettledCharge, i128)> {
+    let mut prices = BTreeMap::<_, i128>::new();
+    for line in draft.charged(item) {
+        if let Source::Fee { fee, subscription, of, .. } = &line.source {
+            let name = InvoicedFee {
+                id: fee.to_string(),
+                subscription: subscription.to_string(),
+                from: of.from.date().to_string(),
+            };
+            *prices.entry(SettledCharge::Fee(name)).or_default() += line.amount.0;
+        }
+    }
+    let (list, price) = (prices.values().sum(), draft.sum(item, |stage| !stage.drawn).unwrap_or_default());
+    prices.into_iter().map(|(fee, part)| (fee, scaled(price.0, part, list))).collect()
+}
+
+/// The fees of a plan are numbered within their subscription.
+fn plan_subscription(id: &str) -> &str {
+    id.rsplit_once('/').map_or(id, |(plan, _)| plan)
+}
+
+fn length(period: &Period) -> i128 {
+    i128::from(period.until.0) - i128::from(period.from.0)
+}
+
+/// The length of some months of a fee's period, where all months count alike.
+fn months_of(period: &Period, months: i128) -> i128 {
+    let count = (length(period) / i128::from(DAY) + 15) * 12 / 365;
+    length(period) * months / count.max(1)
+}

@@ -1,0 +1,127 @@
+//! The steps from a cycle's usage to the documents of one run: rate it, subtract its earlier bills, choose the lines
+//! that are due, and apply its credit notes.
+
+use super::choose::purchases;
+use super::cycle::post;
+use super::difference::{after, differences, further, hash_of, is_issued};
+use super::kind::{Kind, Void};
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::money::Money;
+use crate::billing::adjustments::liability::with_liabilities;
+use crate::billing::adjustments::refund::limit_bills;
+use crate::billing::body::bill::{BillBody, Line, Source, drawn};
+use crate::billing::fold::fold;
+use crate::billing::input::{FoldError, FoldInput};
+use crate::billing::open_items::further_bill::postings_elsewhere;
+use crate::billing::open_items::invoiced::credited_amounts;
+use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+
+/// A close, an estimate or a bill run.
+#[derive(Clone, Copy)]
+pub(crate) struct RatingRun<'a> {
+    pub kind: Kind,
+    /// The cycle's documents that stay valid.
+    pub earlier: &'a [BillBody],
+    /// The request and the cancelled documents, if the run is a void.
+    pub void: Option<(&'a Void, &'a [BillBody])>,
+    /// The machine version that applies the credit notes.
+    pub credit_rules: u32,
+}
+
+impl RatingRun<'_> {
+    /// The new bills by payer, followed by the credit notes that a void issues again. Also returns the number of series
+    /// without a price.
+    pub fn documents(self, input: FoldInput<'_>) -> Result<(Vec<BillBody>, u32), FoldError> {
+        let RatingRun { kind, earlier, credit_rules, .. } = self;
+        let voided = self.void.filter(|_| credit_rules >= THIRD_MACHINE).map_or(&[][..], |(_, voided)| voided);
+        let mut input = after(input, earlier);
+        if kind == Kind::Purchase && input.machine < THIRD_MACHINE {
+            let chosen = || purchases(&input, further(&input, fold(&input)?, earlier)?, input.local_until());
+            return Ok((plan_purchases(&input, earlier).unwrap_or_else(chosen)?, 0));
+        }
+        let of_valid_documents = input.drawn.clone();
+        if credit_rules > input.machine || !voided.is_empty() {
+            input.credited = credited_amounts(earlier.iter().chain(voided));
+            remember_postings(&mut input, voided);
+        }
+
+        let (mut bills, unpriced) = match kind {
+            Kind::Purchase => (self.purchases(&input)?, 0),
+            _ => {
+                let whole = fold(&input)?;
+                let unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
+                (differences(&input, whole, (earlier, &hash_of))?, unpriced)
+            }
+        };
+        input.drawn = of_valid_documents;
+        let notes = limit_bills(&input, &mut bills, (earlier, voided), credit_rules)?;
+        let mut documents = with_liabilities(&input, bills)?;
+        let credited_payer = self.void.filter(|_| !notes.is_empty()).map(|(void, _)| &void.payer);
+        documents.retain(|body| is_issued(body) || Some(&body.payer) == credited_payer);
+
+        let replacement = documents.iter().position(|bill| Some(&bill.payer) == credited_payer);
+        if let Some((at, (void, _))) = replacement.zip(self.void) {
+            let mut open = documents[at].payable;
+            for note in notes {
+                let mut posted = postings_elsewhere(&input);
+                input
+                    .drawn
+                    .iter()
+                    .chain(&drawn(&documents, |_| true))
+                    .for_each(|(key, amount)| post(&mut posted, key, *amount));
+                let note = note.issue((&documents[at], void.new_bill()), open, &posted);
+                let note = note.ok_or_else(|| FoldError::Overflow { what: "a reissued credit note".to_owned() })?;
+                open.0 += note.payable.0;
+                documents.push(note);
+            }
+        }
+        Ok((documents, unpriced))
+    }
+
+    /// A top-up alone gets an invoice with nothing else on it, so that no pending credit lowers its amount.
+    fn purchases(self, input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
+        let subtract = |bodies| differences(input, bodies, (self.earlier, &hash_of));
+        let Some(bills) = purchases_with(input, self.earlier, &subtract) else {
+            return purchases(input, subtract(fold(input)?)?, input.local_until());
+        };
+        let at_once = Vec::from_iter(
+            input
+                .contract
+                .iter()
+                .flat_map(|contract| &contract.subscriptions)
+                .filter(|subscription| subscription.at_once),
+        );
+        let is_bought_fee = |line: &Line| {
+            let Source::Fee { subscription: id, .. } = &line.source else { return false };
+            let plan = id.as_str().rsplit_once('/').map(|(plan, _)| plan);
+            at_once.iter().any(|subscription| subscription.id == *id || Some(subscription.id.as_str()) == plan)
+        };
+        let (mut bills, top_ups): (Vec<_>, Vec<_>) =
+            bills?.into_iter().partition(|bill| bill.lines.iter().any(is_bought_fee));
+        bills.extend(purchases(input, top_ups, input.local_until())?);
+        bills.sort_by(|one, other| one.payer.cmp(&other.payer));
+        Ok(bills)
+    }
+}
+
+/// Rating depends on what the cycle has posted so far: later cycles may have used up a balance since, and a credit note
+/// counts only for automatic credits that come after it. So the postings of `voided` documents still count, except for
+/// the part of a balance that a corrected contract has removed.
+fn remember_postings(input: &mut FoldInput<'_>, voided: &[BillBody]) {
+    use BalanceKind::{Credit, Discount, Prepayment, Purchase};
+    for (key, mut amount) in drawn(voided, |_| true) {
+        if matches!(key.kind, Credit | Discount | Prepayment | Purchase) {
+            let funder = BalanceKey { kind: if key.kind == Purchase { Prepayment } else { key.kind }, ..key.clone() };
+            let whole = input
+                .contract
+                .iter()
+                .flat_map(|contract| &contract.clauses)
+                .find_map(|clause| clause.amount_of(&funder));
+            let used: i128 =
+                [&input.balances, &input.drawn].iter().filter_map(|balances| Some(balances.get(&key)?.0)).sum();
+            amount = amount.min(Money((whole.unwrap_or_default().0 - used).max(0)));
+        }
+        post(&mut input.drawn, &key, amount);
+    }
+}

@@ -1,0 +1,146 @@
+//! Reads the credit notes of one payer and cycle: as they were issued, and as further bills have moved them since.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, divide};
+use super::charges::{Balances, Charges, among_fees};
+use super::fee_key::{FeeName, unmarked};
+use crate::base::formats::THIRD_MACHINE;
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::body::codec::{body_hash, encode};
+use crate::contract::balance::BalanceKind;
+
+/// A credit note as it was issued. Its amounts are above zero.
+#[derive(Clone, Default)]
+pub(super) struct Note {
+    pub amounts: Amounts,
+    /// For each of its charges, the amount on the credited bill. The note never grows beyond it.
+    pub billed: ByCharge,
+}
+
+#[derive(Default)]
+pub(super) struct Credits {
+    /// One for each credit note, in the same order.
+    pub notes: Vec<Note>,
+    /// The fees that were credited in full.
+    pub in_full: BTreeSet<ChargeKey>,
+    /// The amounts that count now.
+    pub applied: Amounts,
+    /// Their sum by the payables.
+    pub gross: i128,
+}
+
+/// Whether a document is a credit note, moves one, or sets one off against an automatic credit. It reads no lines, so
+/// that it costs a bulk close nothing.
+pub(in crate::billing) fn has_credits(body: &BillBody) -> bool {
+    body.refund.is_some() || body.balances.iter().any(|posting| posting.key.kind == BalanceKind::Refunded)
+}
+
+impl Credits {
+    pub fn of(bills: &[&BillBody], notes: &[&BillBody]) -> Option<Credits> {
+        let mut credits = Credits::default();
+        let Some(unit) = bills.first().map(|bill| MinorUnit::of(bill)) else { return Some(credits) };
+        let hashes = Vec::from_iter(bills.iter().filter(|_| !notes.is_empty()).map(|bill| body_hash(&encode(bill))));
+        let mut charges = BTreeMap::new();
+        for body in notes {
+            let refund = body.refund.as_ref()?;
+            let position = hashes.iter().position(|hash| *hash == refund.body)?;
+            if let Entry::Vacant(entry) = charges.entry(position) {
+                entry.insert(Charges::of(&[bills[position]], &Balances::new())?);
+            }
+            let billed = &charges[&position];
+            let amounts = match body.machine {
+                FIRST_MACHINE => billed.amounts.prorated(-body.payable.0, unit),
+                _ => credits.read_lines(body, &billed.fees)?,
+            };
+            let billed: ByCharge =
+                amounts.nets().map(|(key, _)| (key.clone(), unit.round(billed.amounts.net_of(key)))).collect();
+            if body.machine < THIRD_MACHINE {
+                let is_full = |(key, net): &(&ChargeKey, i128)| refund.left.is_zero() || *net >= billed[key];
+                credits.in_full.extend(amounts.nets().filter(is_full).map(|(key, _)| key.clone()));
+            }
+            credits.applied.add(&amounts, 1);
+            credits.gross = credits.gross.checked_sub(body.payable.0)?;
+            credits.notes.push(Note { amounts, billed });
+        }
+
+        let (old, current): (Vec<&BillBody>, Vec<&BillBody>) =
+            bills.iter().partition(|bill| bill.credit_rules() < THIRD_MACHINE);
+        credits.add_old_moves(&old, notes.iter().take_while(|note| note.machine < THIRD_MACHINE).count(), unit)?;
+        for bill in current {
+            let moves = credits.read_lines(bill, &BTreeMap::new())?;
+            credits.applied.add(&moves, 1);
+        }
+        credits.gross = bills.iter().try_fold(credits.gross, |sum, bill| sum.checked_sub(bill.already_refunded.0))?;
+        Some(credits)
+    }
+
+    /// The sum of the credit notes as they were issued.
+    pub fn issued(&self) -> Amounts {
+        let mut sum = Amounts::default();
+        self.notes.iter().for_each(|note| sum.add(&note.amounts, 1));
+        sum
+    }
+
+    /// Older releases did not name the subscription, so their lines are divided among the `fees` of their items.
+    fn read_lines(&mut self, body: &BillBody, fees: &BTreeMap<ChargeKey, ByCharge>) -> Option<Amounts> {
+        let mut amounts = Amounts::default();
+        amounts.add_lines(body, body.credit_lines().iter(), -1)?;
+        for service in amounts.0.values_mut() {
+            for (key, net) in std::mem::take(&mut service.charges) {
+                self.in_full.extend(unmarked(&key));
+                let key = unmarked(&key).unwrap_or(key);
+                let parts = among_fees(&key, net, fees.get(&key).unwrap_or(&ByCharge::new()));
+                parts.into_iter().for_each(|(key, part)| *service.charges.entry(key).or_default() += part);
+            }
+        }
+        Some(amounts.map(|amount| MinorUnit::of(body).clean(amount)))
+    }
+
+    /// Older releases moved credit notes to any charge. The first `count` notes stay where those `bills` left them.
+    fn add_old_moves(&mut self, bills: &[&BillBody], count: usize, unit: MinorUnit) -> Option<()> {
+        if bills.iter().all(|bill| bill.difference.is_none()) {
+            return Some(());
+        }
+        let (charges, mut issued) = (Charges::of(bills, &Balances::new())?, Amounts::default());
+        self.notes[..count].iter().for_each(|note| issued.add(&note.amounts, 1));
+        let mut moves = Amounts::default();
+        for bill in bills {
+            match bill.machine {
+                FIRST_MACHINE => {
+                    moves.add(&issued.prorated(bill.already_refunded.0.abs(), unit), -bill.already_refunded.0.signum())
+                }
+                _ => moves.add(&self.read_lines(bill, &charges.fees)?, 1),
+            }
+        }
+        self.applied.add(&moves, 1);
+
+        // Amounts that were only withheld can still be released, so they stay with their notes.
+        let (gains, losses): (ByCharge, ByCharge) =
+            moves.nets().map(|(key, net)| (key.clone(), net)).partition(|(_, net)| *net > 0);
+        let moved = gains.values().sum::<i128>().min(-losses.values().sum::<i128>());
+        for (key, mut loss) in divide(moved, &losses.into_iter().map(|(key, net)| (key, -net)).collect()) {
+            for note in &mut self.notes[..count] {
+                let part = note.amounts.net_of(&key).clamp(0, loss);
+                note.amounts.add_net(&key, -part);
+                loss -= part;
+            }
+        }
+        if let Some(note) = self.notes[..count].last_mut() {
+            gains.iter().for_each(|(key, gain)| note.amounts.add_net(key, *gain));
+        }
+        Some(())
+    }
+
+    /// Whether a credit has already followed a fee to another plan.
+    pub fn has_left_plan(&self, old: FeeName<'_>) -> bool {
+        let is_successor = |key| FeeName::of(key).is_some_and(|fee| fee.succeeds(old) && !fee.has_plan_of(old));
+        let moved = self.applied.minus(&self.issued());
+        moved.nets().any(|(key, net)| net > 0 && is_successor(key))
+    }
+}
+
+pub(super) fn notes_and_bills<'b>(documents: &[&'b BillBody]) -> (Vec<&'b BillBody>, Vec<&'b BillBody>) {
+    documents.iter().partition(|body| body.refund.is_some())
+}

@@ -1,0 +1,37 @@
+//! The postings of a credit note for the purchase of a prepayment.
+
+use super::charges::Balances;
+use crate::base::money::Money;
+use crate::billing::body::bill::{BalanceChange, BillBody};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+
+/// The postings that note a net amount against open balances, one after the other.
+pub(in crate::billing) fn noted(
+    mut net: Money,
+    open: impl Iterator<Item = (BalanceKey, Money)>,
+    posted: &Balances,
+) -> Vec<BalanceChange> {
+    let note = |(key, open): (BalanceKey, Money)| {
+        let change = open.min(net).max(Money::ZERO);
+        net.0 -= change.0;
+        BalanceChange { before: posted.get(&key).copied().unwrap_or_default(), key, change }
+    };
+    open.map(note).filter(|own| !own.change.is_zero()).collect()
+}
+
+/// What no refund has paid back yet of each prepayment that a bill charged: first what it could still pay for, then
+/// what it has paid for. `None` on overflow.
+pub(in crate::billing) fn purchases(billed: &BillBody, posted: &Balances) -> Option<Vec<(BalanceKey, Money)>> {
+    let of = |key: &BalanceKey| posted.get(key).copied().unwrap_or_default();
+    let mut open = Vec::new();
+    for own in billed.balances.iter().filter(|own| own.key.kind == BalanceKind::Purchase) {
+        let (unused, used) = (own.key.refunded(), own.key.refunded_use());
+        let drawn = of(&BalanceKey { kind: BalanceKind::Prepayment, ..own.key.clone() });
+        let drawn = drawn.checked_add(of(&own.key.forfeited()))?.max(of(&used));
+        let whole = of(&own.key).checked_sub(of(&unused))?.checked_sub(of(&used))?;
+        let whole = whole.clamp(Money::ZERO, own.change.max(Money::ZERO));
+        let left = of(&own.key).checked_sub(of(&unused))?.checked_sub(drawn)?.clamp(Money::ZERO, whole);
+        open.extend([(unused, left), (used, whole.checked_sub(left)?)]);
+    }
+    Some(open)
+}

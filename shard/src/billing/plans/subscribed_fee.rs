@@ -1,0 +1,33 @@
+//! A subscription's fee in one cycle, with its subscriber and the parts that are due.
+
+use crate::account::tree::Account;
+use crate::base::id::{AccountId, GroupName, SkuId};
+use crate::contract::subscription::{SubscribedItem, Subscription};
+use crate::pricing::catalogue::Fee;
+use crate::pricing::fee::FeePart;
+
+/// Who takes something in a cycle.
+#[derive(Clone, Copy)]
+pub(in crate::billing) struct Taker<'a> {
+    pub entry: &'a Account,
+    pub payer: &'a AccountId,
+    pub group: Option<&'a GroupName>,
+}
+
+/// A fee and who subscribes to it.
+pub(in crate::billing) struct SubscribedFee<'a> {
+    pub subscription: &'a Subscription,
+    pub id: SkuId,
+    pub fee: Fee,
+    pub taker: Taker<'a>,
+    /// What is due of it in the cycle.
+    pub parts: Vec<FeePart>,
+}
+
+impl SubscribedFee<'_> {
+    /// The subscription to a plan that it is a fee of. The fees of one follow each other in a contract.
+    pub fn plan(&self) -> Option<&str> {
+        let (plan, _) = self.subscription.id.as_str().rsplit_once('/')?;
+        matches!(self.subscription.what, SubscribedItem::PlanFee(_)).then_some(plan)
+    }
+}

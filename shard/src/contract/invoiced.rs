@@ -1,0 +1,105 @@
+//! The amounts that were already invoiced when a top-up or a coupon was granted. Each further bill rates its cycle
+//! again, so without them a grant would rewrite the cycle's earlier invoices.
+
+use std::collections::BTreeMap;
+
+use super::grants::{GrantsDocument, InvoicedDocument, InvoicedFee};
+use crate::base::id::{AccountId, SkuId};
+use crate::base::money::Money;
+use crate::base::time::CycleId;
+use crate::usage::series::SeriesKey;
+
+/// The charges that a settled amount belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SettledCharge {
+    Fee(InvoicedFee),
+    Item(SeriesKey, SkuId),
+    /// Without its fees.
+    Service(String),
+}
+
+/// Amounts of a cycle's charges that were settled in money, by payer and in the catalogue's currency.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SettledAmounts(pub(crate) BTreeMap<AccountId, BTreeMap<SettledCharge, Money>>);
+
+/// The invoices of one cycle before a grant.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct EarlierInvoices {
+    /// For a top-up, its amount together with all later top-ups of the prepayment.
+    pub topped_up_since: Money,
+    pub invoiced: SettledAmounts,
+    pub credited: SettledAmounts,
+}
+
+/// The invoices before the grants of a contract, by cycle and clause, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GrantHistory(BTreeMap<CycleId, BTreeMap<String, Vec<EarlierInvoices>>>);
+
+impl GrantHistory {
+    /// `amount` reads an amount of the entry at a position.
+    pub(super) fn compile(
+        grants: &GrantsDocument,
+        mut amount: impl FnMut(usize, &'static str, &str) -> Money,
+    ) -> GrantHistory {
+        let (mut history, mut sums, mut since) = (GrantHistory::default(), BTreeMap::new(), BTreeMap::new());
+        for top_up in grants.top_ups.iter().rev().take_while(|_| !grants.invoiced.is_empty()) {
+            let sum: &mut Money = sums.entry(&top_up.prepayment).or_default();
+            sum.0 = sum.0.saturating_add(top_up.amount.parse::<Money>().unwrap_or_default().0);
+            since.insert(&top_up.id, *sum);
+        }
+        for (position, entry) in grants.invoiced.iter().enumerate() {
+            let topped_up_since = entry.top_up.as_ref().and_then(|id| since.get(id)).copied().unwrap_or_default();
+            let all = history.0.entry(entry.cycle).or_default().entry(entry.clause.clone()).or_default();
+            let at = all.binary_search_by(|known| topped_up_since.cmp(&known.topped_up_since)).unwrap_or_else(|at| {
+                all.insert(at, EarlierInvoices { topped_up_since, ..EarlierInvoices::default() });
+                at
+            });
+            let charge =
+                entry.fee.clone().map_or_else(|| SettledCharge::Service(entry.service.clone()), SettledCharge::Fee);
+            if let Some(credited) = &entry.credited {
+                all[at].credited.insert(&entry.payer, charge.clone(), amount(position, "credited", credited));
+            }
+            all[at].invoiced.insert(&entry.payer, charge, amount(position, "amount", &entry.amount));
+        }
+        history
+    }
+
+    pub(crate) fn of(&self, clause: &str, cycle: CycleId) -> &[EarlierInvoices] {
+        self.0.get(&cycle).and_then(|clauses| clauses.get(clause)).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl SettledAmounts {
+    pub(crate) fn insert(&mut self, payer: &AccountId, charge: SettledCharge, amount: Money) {
+        self.0.entry(payer.clone()).or_default().insert(charge, amount);
+    }
+}
+
+impl GrantsDocument {
+    /// Records what was `invoiced` before a new grant. Entries for cycles before `open` are dropped, because older
+    /// contract versions govern those.
+    pub(crate) fn record_invoiced(
+        &mut self,
+        (clause, top_up): (&str, Option<&str>),
+        invoiced: &[InvoicedDocument],
+        open: CycleId,
+    ) {
+        self.invoiced.retain(|entry| entry.cycle >= open);
+        for of_cycle in invoiced.chunk_by(|one, next| one.cycle == next.cycle) {
+            let named = |top_up: Option<&str>| {
+                let (clause, top_up) = (clause.to_owned(), top_up.map(str::to_owned));
+                of_cycle.iter().map(move |entry| InvoicedDocument {
+                    clause: clause.clone(),
+                    top_up: top_up.clone(),
+                    ..entry.clone()
+                })
+            };
+            let known =
+                || self.invoiced.iter().filter(|entry| entry.clause == clause && entry.cycle == of_cycle[0].cycle);
+            let latest = known().next_back().and_then(|entry| entry.top_up.as_deref());
+            if !known().filter(|entry| entry.top_up.as_deref() == latest).cloned().eq(named(latest)) {
+                self.invoiced.extend(named(top_up));
+            }
+        }
+    }
+}

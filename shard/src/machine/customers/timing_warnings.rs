@@ -1,0 +1,67 @@
+//! Warns of coupons and plans whose months do not line up with the customer's billing cycles.
+
+use crate::base::calendar::Calendar;
+use crate::base::problem::{Problem, Severity};
+use crate::base::time::CycleId;
+use crate::contract::terms::{Clause, Contract};
+use crate::contract::timeline::{Phase, PhaseStatus, timeline};
+use crate::pricing::catalogue::{Catalogue, DiscountSize};
+use crate::pricing::document_fee::FeePeriod;
+
+type CustomerTerms<'a> = (&'a Catalogue, &'a Calendar);
+
+/// The first cycle from `first` on with a day on a plan that has a fee.
+pub(super) fn first_paid_cycle(
+    contract: &Contract,
+    (catalogue, calendar): CustomerTerms<'_>,
+    first: CycleId,
+) -> Option<CycleId> {
+    let phases =
+        contract.plans().flat_map(|(subscription, plan)| timeline(plan, &subscription.span, catalogue, calendar));
+    let is_paid = |phase: &Phase<'_>| {
+        phase.status == PhaseStatus::Active && phase.plan.fees.iter().any(|fee| !fee.fee.amount.is_zero())
+    };
+    let remaining = phases.filter(is_paid).filter(|phase| phase.span.end() > calendar.start(first));
+    remaining.map(|phase| calendar.cycle_of(phase.span.from).max(first)).min()
+}
+
+/// A coupon with an end loses the cycles of a trial.
+pub(super) fn early_coupon(coupon: &Clause, contract: &Contract, terms: CustomerTerms<'_>) -> Option<Problem> {
+    let paid = first_paid_cycle(contract, terms, coupon.effective)
+        .filter(|paid| *paid > coupon.effective && coupon.until.is_some())?;
+    Some(warning(
+        format!("coupon {} starts in {}, but the customer's first paid day is in {paid}", coupon.id, coupon.effective),
+        "to let a coupon wait for the first charge, grant it with `effective` set to `first_charge`",
+    ))
+}
+
+/// Tiers and fixed discounts restart with each billing cycle, even if a monthly plan renews on another day.
+pub(super) fn other_months(
+    before: &[Phase<'_>],
+    after: &[Phase<'_>],
+    (catalogue, calendar): CustomerTerms<'_>,
+) -> Option<Problem> {
+    let is_affected = |phase: &&Phase<'_>| {
+        let renewal = phase.anchor.period(FeePeriod::Month, phase.span.from).until;
+        let has_tiers =
+            phase.plan.skus.values().any(|sku| catalogue.price(catalogue.sku(*sku).price).ladder.tiers.len() > 1);
+        let has_amount_off =
+            phase.plan.discounts.iter().any(|discount| matches!(discount.size, DiscountSize::Amount(_)));
+        phase.status == PhaseStatus::Active
+            && (has_tiers || has_amount_off)
+            && calendar.start(calendar.cycle_of(renewal)) != renewal
+    };
+    let phase =
+        after.iter().filter(is_affected).find(|phase| before.iter().all(|known| known.plan.name != phase.plan.name))?;
+    Some(warning(
+        format!(
+            "the tiers and fixed discounts of plan {} restart with each billing cycle, not when the plan renews",
+            phase.plan.name
+        ),
+        "to align them, create the customer with `cycles.day` set to the plan's renewal day",
+    ))
+}
+
+fn warning(message: String, help: &str) -> Problem {
+    Problem { path: Vec::new(), message, help: Some(help.to_owned()), severity: Severity::Warning }
+}

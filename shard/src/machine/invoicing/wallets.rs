@@ -1,0 +1,50 @@
+//! The balances of credits and prepayments, for queries and for automatic top-ups alike.
+
+use std::collections::BTreeMap;
+
+use super::fold_source::FoldSource;
+use crate::base::money::Money;
+use crate::base::time::Timestamp;
+use crate::billing::body::bill::{BillBody, drawn};
+use crate::billing::fold::fold;
+use crate::billing::input::{FoldError, FoldInput};
+use crate::billing::invoicing::cycle::post;
+use crate::billing::invoicing::difference::after;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::terms::{Clause, Mechanism};
+
+/// All postings as they would be after some bills of an open cycle.
+pub struct Wallets(BTreeMap<BalanceKey, Money>);
+
+impl Wallets {
+    /// The balances after an interim bill at `now`. Renewals and minimums that are not due yet do not count.
+    /// `documents` include those that the cycle has so far.
+    pub fn at(source: &FoldSource, documents: &[BillBody], now: Timestamp) -> Result<Wallets, FoldError> {
+        let input = FoldInput { interim: true, until: now, ..after(source.input(), documents) };
+        Ok(Wallets::after(&input, &fold(&input)?))
+    }
+
+    /// The balances after the `bills` that rating makes of an input.
+    pub fn after(input: &FoldInput<'_>, bills: &[BillBody]) -> Wallets {
+        let is_credit_note =
+            |(key, _): &(&BalanceKey, _)| matches!(key.kind, BalanceKind::Refunded | BalanceKind::RefundedUse);
+        let of_credit_notes = input.drawn.iter().chain(&input.drawn_later).filter(is_credit_note);
+        let mut postings = drawn(bills, |_| true);
+        input.balances.iter().chain(of_credit_notes).for_each(|(key, amount)| post(&mut postings, key, *amount));
+        Wallets(postings)
+    }
+
+    /// The amount that is left of a clause, if it is a credit or a prepayment.
+    pub fn left(&self, clause: &Clause) -> Option<Money> {
+        use BalanceKind::{Credit, Forfeited, Prepayment, Refunded, RefundedUse};
+        let total = |kind| self.0.get(&BalanceKey::new(kind, clause.id.as_str())).map_or(0, |amount| amount.0);
+        let left = match &clause.mechanism {
+            Mechanism::Credit(credit) => credit.amount.0 - total(Credit),
+            Mechanism::Prepayment(prepayment) => {
+                prepayment.amount.0 - total(Refunded) - (total(Prepayment) + total(Forfeited)).max(total(RefundedUse))
+            }
+            _ => return None,
+        };
+        Some(Money(left.max(0)))
+    }
+}

@@ -1,0 +1,152 @@
+"""Credit notes, voids, grants and plan changes through a node, with their invoices and their verification."""
+
+import json
+from decimal import Decimal
+from xml.etree import ElementTree
+
+from price_list import PriceListTest, catalogue, plan, tax
+
+ISSUER = {"name": "Example GmbH", "address": ["Kai 1"], "country": "DE", "tax_id": "DE123456789"}
+RATES = [
+    {"name": "EU", "countries": ["FR"], "has_tax_id": True, "percent": "0", "treatment": "reverse_charge"},
+    {"name": "VAT", "percent": "20"},
+]
+TAX_ID = "--tax-id FR40303265045"
+ACME = "/v1/customers/acme"
+
+
+def yearly(name, amount, **fields):
+    fees = [{"id": "base", "amount": amount, "period": "year", "in": "advance"}]
+    return plan(name, "2026-07-01", amount, anchor="start", fees=fees, **fields)
+
+
+class OpenItems(PriceListTest):
+    def setUp(self):
+        super().setUp()
+        self.apply(
+            catalogue(issuer=ISSUER, terms=[{"name": "standard"}]),
+            yearly("year", "365"),
+            yearly("large", "730"),
+            yearly("trial", "100", trial_days=40),
+            plan("free", "2026-07-01", "0", fees=[], allowances=[{"id": "calls", "units": "310"}]),
+            tax("2026-07", "20", rates=RATES),
+        )
+
+    def sign_up(self, options, since="2026-07-01"):
+        profile = "--name Acme --address Paris --country FR"
+        self.shop.run(f"customers create acme {profile} --close manual --since {since} {options}")
+
+    def payables(self):
+        bills = self.shop.request(f"GET {ACME}/bills")["bills"]
+        return [bill["payable"] for bill in sorted(bills, key=lambda bill: bill["number"])]
+
+    def e_invoice(self, number):
+        """The taxable amounts by category, and the documents that it refers to."""
+        self.shop.run(f"bills print --customer acme --bill acme-{number:04} --out {number}.xml")
+        root = ElementTree.parse(self.shop.folder / f"{number}.xml").getroot()
+        rows = root.findall(".//{*}TaxSubtotal")
+        bases = {row.findtext("{*}TaxCategory/{*}ID"): row.findtext("{*}TaxableAmount") for row in rows}
+        return bases, [row.text for row in root.findall(".//{*}InvoiceDocumentReference/{*}ID")]
+
+    def verify(self, cycle):
+        self.shop.run(f"bills export --customer acme --cycle {cycle} --out {cycle}.json")
+        self.shop.run(f"bills verify {cycle}.json")
+
+    def test_a_void_reissues_a_credit_note_under_the_new_tax(self):
+        self.sign_up("")
+        self.use("acme", "2026-07-05")
+        self.close("acme", "2026-07")
+        self.shop.run("bills refund --customer acme --bill acme-0001 --amount 12 --reason Outage")
+        self.shop.request(f"POST {ACME}/payers/acme/receipts", {"reference": "r", "amount": "348", "currency": "EUR"})
+        self.shop.run(f"customers update acme {TAX_ID}")
+        self.shop.run("bills void --customer acme --bill acme-0001 --reason Tax --confirm")
+        self.assertEqual(self.payables(), ["360.00", "-12.00", "-360.00", "12.00", "300.00", "-10.00"])
+        self.assertEqual(self.e_invoice(4), ({"S": "10.00"}, ["acme-0002"]))
+        self.assertEqual(self.e_invoice(6), ({"AE": "10.00"}, ["acme-0005"]))
+        self.assertEqual(self.shop.balance("acme"), Decimal(290 - 348))
+        self.verify("2026-07")
+
+    def test_unused_time_keeps_a_rate_of_zero_and_its_credit_note(self):
+        self.sign_up(f"--plan year {TAX_ID}")
+        self.close("acme", "2026-07")
+        self.shop.run("bills refund --customer acme --bill acme-0001 --line 1 --amount 50 --reason Outage")
+        change = {"action": "change", "plan": "large", "from": "2026-08-01"}
+        self.assertEqual(self.shop.request(f"POST {ACME}/subscriptions/main", change)["due"], "334.00")
+        self.close("acme", "2026-08")
+        self.assertEqual(self.e_invoice(3), ({"AE": "334.00"}, ["acme-0001"]))
+        self.verify("2026-07")
+        self.verify("2026-08")
+
+    def test_a_proration_credit_takes_the_tax_of_its_reissued_charge(self):
+        self.sign_up("--plan year")
+        self.shop.run("subscriptions end --customer acme --from 2026-08-01")
+        self.close("acme", "2026-07")
+        self.close("acme", "2026-08")
+        self.shop.run(f"customers update acme {TAX_ID}")
+        self.shop.run("bills void --customer acme --bill acme-0001 --reason Tax --confirm")
+        self.shop.await_balance("acme", "31")
+        self.assertEqual(self.e_invoice(5)[0], {"S": "334.00", "AE": "-334.00"})
+
+    def test_a_credit_note_verifies_after_another_bill_is_voided(self):
+        self.sign_up("--plan year")
+        self.shop.run("bills issue --customer acme --cycle 2026-07")
+        self.shop.run("subscriptions change large --customer acme --from 2026-07-11")
+        self.close("acme", "2026-07")
+        self.shop.run("bills refund --customer acme --bill acme-0001 --amount 438 --reason Outage", (0, 2))
+        self.shop.run("bills void --customer acme --bill acme-0002 --reason Address --confirm")
+        self.assertEqual(self.payables(), ["438.00", "426.00", "-12.00", "-426.00", "426.00"])
+        self.verify("2026-07")
+
+    def test_a_coupon_returns_one_month_and_names_the_invoice(self):
+        self.sign_up("--plan year")
+        self.shop.run("bills issue --customer acme --cycle 2026-07")
+        self.shop.run("customers coupon acme --id sorry --percent 100 --effective 2026-07")
+        self.close("acme", "2026-07")
+        self.assertEqual(self.e_invoice(2), ({"S": "30.42"}, ["acme-0001"]))
+        self.verify("2026-07")
+
+    def test_a_coupon_can_wait_for_the_first_charge(self):
+        self.sign_up("--plan trial")
+        early = self.shop.request(f"POST {ACME}/coupons", {"id": "early", "percent": 10, "effective": "2026-07"})
+        self.assertIn("first_charge", json.dumps(early["warnings"]))
+        for verdict in ("changed", "same"):
+            reply = self.shop.request(f"POST {ACME}/coupons", {"id": "hi", "percent": 50, "effective": "first_charge"})
+            self.assertEqual((reply["verdict"], reply["effective"], reply["warnings"]), (verdict, "2026-08", []))
+        self.assertEqual(self.estimate("acme", "2026-08"), "60.00")
+
+    def test_a_fixed_discount_that_restarts_before_the_renewal_is_warned_of(self):
+        self.apply(yearly("deal", "365", discounts=[{"id": "off", "amount": "5"}]))
+        self.sign_up("")
+        for name, day, is_warned in (("aligned", "2026-07-01", False), ("shifted", "2026-07-20", True)):
+            start = {"action": "start", "plan": "deal", "from": day}
+            warnings = self.shop.request(f"POST {ACME}/subscriptions/{name}", start)["warnings"]
+            self.assertEqual("restart with each billing cycle" in " ".join(warnings), is_warned, warnings)
+
+    def test_a_top_up_right_after_a_subscription_does_not_pay_its_fee(self):
+        self.sign_up("", since="2026-10-01")
+        self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "start", "plan": "year", "at_once": True})
+        self.shop.request(f"POST {ACME}/top-ups", {"id": "order", "amount": 25})
+        self.shop.request(f"POST {ACME}/subscriptions/next", {"action": "start", "plan": "year", "from": "2026-10-20"})
+        self.shop.await_balance("acme", "468")
+        [wallet] = self.shop.request(f"GET {ACME}/allowance")["allowances"]
+        self.assertEqual(self.payables(), ["438.00", "30.00"])
+        self.assertEqual((wallet["left"], wallet["left_at_close"]), ("25.00", "0.00"))
+
+    def test_a_quote_shows_the_usage_that_becomes_chargeable(self):
+        # Three days include 30 of the 100 calls. The others cost 70 x 3.00 x 1.2.
+        self.sign_up("--plan free")
+        self.use("acme", "2026-07-02")
+        quote = self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "end", "from": "2026-07-04"})
+        self.assertEqual((quote["due"], quote["usage_due"]), ("0.00", "252.00"))
+
+    def test_a_minimum_over_rising_annual_tiers_is_rejected(self):
+        self.sign_up("")
+        pool = {"split_by": ["payer"], "period": "contract_year"}
+        price = {"id": "up", "model": "volume", "pool": pool, "tiers": [{"up_to": "9", "rate": "1"}, {"rate": "2"}]}
+        prices = catalogue("2026-11", issuer=ISSUER, terms=[{"name": "standard"}], prices=[price])
+        prices["skus"].append({"id": "images", "match": {"usage_type": "images"}, "unit": "images", "price": "up"})
+        clauses = [{"id": "floor", "mechanism": "minimum", "amount": "80"}]
+        contract = {"kind": "Contract", "customer": "acme", "effective": "2026-11", "clauses": clauses}
+        code, output = self.attempt("apply", prices, contract)
+        self.assertEqual(code, 1)
+        self.assertIn("minimum floor covers the annual volume price up", output)

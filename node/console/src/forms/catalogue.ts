@@ -35,7 +35,14 @@ export type Fee = {
   free_seats?: string;
 };
 
-export type Allowance = { id: string; units: string; skus?: string[]; period?: string; per_seat?: boolean };
+export type Allowance = {
+  id: string;
+  units: string;
+  skus?: string[];
+  period?: string;
+  per_seat?: boolean;
+  keep_included?: boolean;
+};
 
 export type Plan = {
   kind: "Plan";

@@ -134,7 +134,7 @@ function PlanForm({ catalogue, previous, cycle }: { catalogue: Catalogue; previo
         <Rows
           noun="Allowance"
           items={allowances}
-          onAdd={() => edit({ allowances: [...allowances, { id: "", units: "" }] })}
+          onAdd={() => edit({ allowances: [...allowances, { id: "", units: "", keep_included: true }] })}
           onChange={(items) => edit({ allowances: items })}
         >
           {(allowance, editAllowance) => (
@@ -228,6 +228,11 @@ function AllowanceFields(props: {
         label="Per seat"
         checked={allowance.per_seat}
         onChange={(isPerSeat) => edit({ per_seat: isPerSeat || undefined })}
+      />
+      <CheckField
+        label="Keep earlier usage free after an upgrade"
+        checked={allowance.keep_included}
+        onChange={(isKept) => edit({ keep_included: isKept || undefined })}
       />
     </>
   );

@@ -255,13 +255,20 @@ fn for_seeds(count: u64, test: fn(u64)) {
     assert_eq!(Vec::from_iter((first..end).filter(fails)), [0; 0], "these seeds failed");
 }
 
+fn play_whole_year(seed: u64) {
+    let mut year = Year::new(seed, MACHINE_VERSION);
+    year.play(Year::step);
+    year.wind_up();
+}
+
 #[test]
 fn nothing_comes_back_twice() {
-    for_seeds(500, |seed| {
-        let mut year = Year::new(seed, MACHINE_VERSION);
-        year.play(Year::step);
-        year.wind_up();
-    });
+    for_seeds(500, play_whole_year);
+}
+
+#[test]
+fn a_void_keeps_a_set_off_that_another_bill_has_corrected() {
+    play_whole_year(1455);
 }
 
 #[test]

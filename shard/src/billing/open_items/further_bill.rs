@@ -98,6 +98,9 @@ pub(in crate::billing) fn limit_bill<'v>(
     }
     let applied = if voided.is_empty() { credits.applied } else { Credits::of(&bills, &notes)?.applied };
     let (mut limited, mut posted, mut of_notes) = (bill.clone(), postings_of(earlier), postings_of(&notes));
+    // If a voided bill set off another cycle's credit note, a remaining correction of that is no credit of this cycle.
+    let of_voided = postings_of(voided);
+    posted.retain(|key, amount| amount.0 <= 0 || amount.0 + amount_of(&of_voided, key).0 >= 0);
     let number = notes.iter().filter_map(|note| Some(note.refund.as_ref()?.number)).max().unwrap_or_default();
     append_moves(&mut limited, &target.minus(&applied), number, unit.dividing(rounding.1))?;
     let changes = credit_postings(&after.claims, &target, bill, (&posted, of_notes.clone()))?;

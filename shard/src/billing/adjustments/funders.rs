@@ -7,6 +7,9 @@ use crate::contract::document_scope::Per;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
 
+/// The text of a line that refills a funder.
+pub const GOES_BACK: &str = "goes back to it";
+
 /// The balance from which a clause pays a payer's charges, if the clause is a funder.
 pub(in crate::billing) fn funder_balance(clause: &Clause, payer: &AccountId) -> Option<BalanceKey> {
     let key = |kind| BalanceKey::new(kind, clause.id.as_str());

@@ -6,7 +6,6 @@ pub(super) mod liability;
 pub mod paid_terms;
 pub(super) mod payments;
 pub mod refund;
-pub(super) mod refunded_taxes;
 pub mod return_stage;
 pub mod returned;
 pub(super) mod tallies;

@@ -20,6 +20,7 @@ use crate::pricing::fee::FeePart;
 pub use super::already_refunded::ALREADY_REFUNDED;
 pub use crate::billing::open_items::selection::{LineError, check_line, check_service};
 pub use crate::billing::v2::further_bill::after_refunds;
+pub(super) use crate::billing::v2::set_off::set_off_shared;
 
 /// [`refund_under`] the machine version of the refunded bill.
 pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: &Refund) -> Option<BillBody> {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::already_refunded::{ALREADY_REFUNDED, PostedBalances};
 use super::funders::refill_stage;
 use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
-use super::refunded_taxes::RefundedTaxes;
+use super::refund::set_off_shared;
 use super::returned::{EarlierPayment, ReturnedCharge, ReturnedPart, Successor};
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, checked_sum};
@@ -17,8 +17,7 @@ use crate::billing::rating::usage_stage::{ChargePart, Draw, PricedSeries};
 use crate::contract::balance::BalanceKey;
 use crate::pricing::order::Stage;
 
-/// The text of a line by which what comes back goes to the credit or the prepayment that had paid it.
-pub const GOES_BACK: &str = "goes back to it";
+pub use super::funders::GOES_BACK;
 
 /// Amounts of lines by the series that stand for them and what made them.
 pub(super) type ReturnedLines = BTreeMap<(usize, Source), i128>;
@@ -170,7 +169,10 @@ impl<'a> ReturnStage<'_, 'a> {
         self.take_off(payer, balance.clone(), back);
 
         let service = item.map_or("", |item| &used[item].series.dimensions.service);
-        let refunded = self.keep_refunded(payment, service, met, successor)?.checked_add(credited)?;
+        let shared = set_off_shared(input, payment, service, met, successor)?;
+        shared.decreases.into_iter().for_each(|(key, amount)| self.take_off(payer, key, amount));
+        self.returns.in_money.extend(shared.tax_bases);
+        let refunded = shared.kept.checked_add(credited)?;
         self.settle(item, ReturnsTo { stage: Stage::Usage, clause: of, text: ALREADY_REFUNDED }, -back, refunded)?;
 
         // The rest is worth what was paid, and its taxes come with it.
@@ -195,46 +197,6 @@ impl<'a> ReturnStage<'_, 'a> {
         *left = left.checked_sub(met)?;
         self.take_off(payer, notes, met);
         Some(met)
-    }
-
-    /// Answers what is kept of the refunds that a payment has `met`; the rest passes to the fee that takes its place.
-    /// Both go with the taxes that the refunds had.
-    fn keep_refunded(
-        &mut self,
-        EarlierPayment { payer, balance, .. }: &EarlierPayment<'a>,
-        service: &str,
-        met: Money,
-        successor: Option<Successor>,
-    ) -> Option<Money> {
-        if met.is_zero() {
-            return Some(met);
-        }
-        let (key, posted) = (balance.refunded(), [&self.input.balances, &self.input.drawn_later]);
-        let whole = checked_sum(posted.iter().filter_map(|own| own.get(&key).copied()))?.max(met);
-        let (others, own) = (RefundedTaxes::read(posted, &key)?, taxes_of(posted[0], balance));
-        others.share(met, whole)?.balances(&key).for_each(|(key, amount)| self.take_off(payer, key, amount));
-
-        let passed = successor.as_ref().map_or(Money::ZERO, |own| met.min(own.amount));
-        if let Some(Successor { refunded, .. }) = successor {
-            let mut taxes = others.share(passed, whole)?;
-            taxes.add(passed.checked_sub(taxes.amount)?, &own)?;
-
-            // The new fee is paid at today's exchange rate, so that is the one at which the refund must keep its worth.
-            let exchange = exchange_of(self.input, payer);
-            let worth = passed.checked_add(exchange_difference(posted[0], balance, exchange.as_ref(), passed))?;
-            let taxes = taxes.share(worth, passed)?;
-            let all = taxes.balances(&refunded).chain([(refunded.clone(), worth)]);
-            all.for_each(|(key, amount)| self.take_off(payer, key, -amount));
-        }
-
-        let kept = met.checked_sub(passed)?;
-        let RefundedTaxes { amount, bases } = others.share(kept, whole)?;
-        for (amount, taxes) in bases.into_iter().map(|(tax, base)| (-base, vec![tax])).chain([(amount, own)]) {
-            let amount = self.input.catalogue.rounding.of_line(Money(amount.0.abs()))?.0 * amount.0.signum();
-            let charge = ReturnedCharge { payer, service: service.into(), amount: Money(amount), taxes };
-            self.returns.in_money.extend((amount != 0).then_some(charge));
-        }
-        Some(kept)
     }
 
     /// Adds to the line that says where a part of what comes back goes.

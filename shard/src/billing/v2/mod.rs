@@ -7,4 +7,6 @@ pub(super) mod credit_note;
 pub(super) mod further_bill;
 mod moves;
 mod open_amounts;
+pub(super) mod refunded_taxes;
+pub(super) mod set_off;
 pub(super) mod successor;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::charges::{Balances, Charge, reversed_charges};
+use super::refunded_taxes::RefundedTaxes;
 use crate::base::money::{Money, checked_sum};
 use crate::billing::adjustments::paid_terms::taxes_of;
-use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
 use crate::billing::body::codec::{body_hash, encode};

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::paid_terms::taxes_of;
-use super::returned::PaidTax;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::adjustments::paid_terms::taxes_of;
+use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::{BalanceChange, BillBody};
 use crate::contract::balance::{BalanceKey, BalanceKind, escaped, unescaped};
 

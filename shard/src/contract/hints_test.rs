@@ -29,12 +29,29 @@ fn hints_of(mut contract: Value, model: &str, period: &str, rate: &str) -> Vec<S
 fn a_clause_gets_a_hint_only_where_repricing_earlier_months_bypasses_it() {
     let minimum = json!({"id": "floor", "mechanism": "minimum", "amount": "80"});
     let private_rate = json!({"id": "deal", "mechanism": "private_rate", "scope": {"service": "api"}, "rate": "0.4"});
-    let found = hints(&minimum, "volume", "contract_year", "2");
-    assert!(found.len() == 1 && found[0].contains("on top of the true-ups"), "{found:?}");
-    assert_eq!(hints(&minimum, "volume", "contract_year", "0.5"), [""; 0]);
-    assert_eq!(hints(&minimum, "graduated", "contract_year", "2"), [""; 0]);
-    assert_eq!(hints(&minimum, "volume", "cycle", "2"), [""; 0]);
-    assert_eq!(hints(&private_rate, "volume", "contract_year", "2"), [""; 0]);
+    let with = |clause: &Value, key: &str, value: &str| {
+        let mut clause = clause.clone();
+        clause[key] = json!(value);
+        clause
+    };
+    let waiver = json!({"id": "bundle", "mechanism": "waiver", "source": {"service": "web"},
+        "target": {"service": "api"}, "source_units": "2", "target_units": "1"});
+    for (clause, effect) in [
+        (with(&minimum, "mechanism", "maximum"), "their maximum"),
+        (minimum, "their true-ups"),
+        (waiver, "their waived usage"),
+        (with(&private_rate, "until", "2027-06"), "the dates"),
+        (with(&private_rate, "effective", "2027-06"), "the dates"),
+    ] {
+        let found = hints(&clause, "volume", "contract_year", "2");
+        assert!(found.len() == 1 && found[0].contains(effect), "{found:?}");
+        assert_eq!(hints(&clause, "volume", "contract_year", "0.5"), [""; 0]);
+        assert_eq!(hints(&clause, "graduated", "contract_year", "2"), [""; 0]);
+        assert_eq!(hints(&clause, "volume", "cycle", "2"), [""; 0]);
+    }
+    for clause in [with(&private_rate, "until", "2028-01"), private_rate] {
+        assert_eq!(hints(&clause, "volume", "contract_year", "2"), [""; 0]);
+    }
 }
 
 #[test]

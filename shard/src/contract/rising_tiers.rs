@@ -1,8 +1,9 @@
-//! Rejects a monthly minimum over an annual volume price whose rate rises. The surcharge for earlier months would
-//! ignore their true-ups. Only new documents are checked, so that a stored contract can still be amended.
+//! Rejects the clauses that an annual volume price cannot honour when its rate rises and it charges earlier months
+//! again. Only new documents are checked, so that a stored contract can still be amended.
 
 use super::document::ContractDocument;
-use super::terms::{Contract, Mechanism};
+use super::terms::{Clause, Contract, Mechanism};
+use super::year::year_of;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::{Catalogue, Price};
@@ -12,8 +13,9 @@ use crate::pricing::document_price::Model;
 pub fn check(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem> {
     let (mut problems, work) = (Problems::default(), Work::checking(CHECK_STEPS_MAX));
     let contract = catalogue.yearly_prices().any(is_rising).then(|| Contract::read(document).ok()).flatten();
-    let clauses = contract.iter().flat_map(|contract| &contract.clauses).enumerate();
-    for (index, clause) in clauses.filter(|(_, clause)| matches!(clause.mechanism, Mechanism::Minimum(_))) {
+    let Some(contract) = contract else { return Vec::new() };
+    for (index, clause) in contract.clauses.iter().enumerate() {
+        let Some(ignored) = ignored_part(clause, &contract) else { continue };
         let skus = clause
             .scope
             .reach(catalogue, &work)
@@ -22,8 +24,8 @@ pub fn check(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem>
             problems.error(
                 &DocumentPath::top().key("clauses").index(index),
                 format!(
-                    "minimum {} covers the annual volume price {}, whose higher rate would be charged on top of the \
-                     true-ups of earlier months",
+                    "clause {} covers the annual volume price {}, whose higher rate would reprice earlier months \
+                     without regard to {ignored}",
                     clause.id, price.id
                 ),
                 "give the price `model: graduated`, or leave its SKUs out of the clause's `scope`",
@@ -31,6 +33,22 @@ pub fn check(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem>
         }
     }
     problems.into_vec()
+}
+
+/// Names the effect of a clause that a surcharge for earlier months would ignore.
+fn ignored_part(clause: &Clause, contract: &Contract) -> Option<&'static str> {
+    let is_mid_year = |cycle| {
+        let begins = contract.starts.and_then(|starts| year_of(starts, cycle));
+        cycle > contract.effective && contract.is_in_force(cycle) && begins != Some(cycle)
+    };
+    let is_dated = !clause.days.is_empty() || is_mid_year(clause.effective) || clause.until.is_some_and(is_mid_year);
+    match clause.mechanism {
+        Mechanism::Minimum(_) => Some("their true-ups"),
+        Mechanism::Maximum(_) => Some("their maximum"),
+        Mechanism::Waiver(_) => Some("their waived usage"),
+        Mechanism::PrivateRate(_) | Mechanism::TieredRate(_) if is_dated => Some("the dates of the private rate"),
+        _ => None,
+    }
 }
 
 fn is_rising(price: &Price) -> bool {

@@ -63,12 +63,13 @@ impl<'a> Terms<'a> {
         Some(())
     }
 
-    /// Charges the amount by which this cycle's rebates take earlier months below their minimum.
-    pub(in crate::billing) fn restore_minimums(
+    /// Charges the amount by which this cycle's rebates take earlier months below a minimum, even if that has ended.
+    pub(in crate::billing) fn restore_minimum(
         &self,
-        (clause, limit): (&Clause, &Limit),
+        clause: &Clause,
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
+        let Mechanism::Minimum(limit) = &clause.mechanism else { return Ok(()) };
         let mut rebates = BTreeMap::<(&AccountId, BalanceKey), i128>::new();
         for rebate in drafts
             .iter()

@@ -96,17 +96,18 @@ impl<'a> Terms<'a> {
                 Mechanism::PercentFee(fee) => self.percent_fee(clause, fee, drafts)?,
                 Mechanism::Fee(fee) => self.fee(clause, fee, drafts)?,
                 Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts)?,
-                Mechanism::Minimum(limit) => {
-                    self.minimum(clause, limit, drafts)?;
-                    self.restore_minimums((clause, limit), drafts)?;
-                }
+                Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts)?,
                 Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts)?,
                 Mechanism::Tax(tax) => self.tax((clause, tax), drafts, names)?,
                 // What a bill's total comes to elsewhere is up to the last stage.
                 Mechanism::Currency(_) => {}
             }
         }
-        if stage == Stage::PrivateRates { self.limit_surcharges(drafts) } else { Ok(()) }
+        match stage {
+            Stage::PrivateRates => self.limit_surcharges(drafts),
+            Stage::Limits => self.contract.clauses.iter().try_for_each(|clause| self.restore_minimum(clause, drafts)),
+            _ => Ok(()),
+        }
     }
 
     /// Replaces the amounts of paid slices by the private rate's. What a payer's accounts have of one slice is compared

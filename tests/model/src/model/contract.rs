@@ -48,10 +48,7 @@ pub fn apply(draft: &mut Draft<'_>) {
                 "fixed_discount" => fixed_discount::apply(draft, clause),
                 "volume" => volume::apply(draft, clause),
                 "credit" => credit::apply(draft, clause),
-                "minimum" => {
-                    limits::minimum(draft, clause);
-                    repriced_months::restore_minimums(draft, clause);
-                }
+                "minimum" => limits::minimum(draft, clause),
                 "maximum" => limits::maximum(draft, clause),
                 "prepayment" => prepayment::apply(draft, clause),
                 "percent_fee" => fees::percent_fee(draft, clause),
@@ -65,6 +62,10 @@ pub fn apply(draft: &mut Draft<'_>) {
         // Commitments and purchased prepayments also act at the end of these stages.
         match stage {
             "private_rates" => repriced_months::limit_surcharges(draft),
+            "limits" => list(contract, "clauses")
+                .iter()
+                .filter(|clause| clause["mechanism"] == "minimum")
+                .for_each(|clause| repriced_months::restore_minimums(draft, clause)),
             "cross_service_percent" => commitments.iter().for_each(|clause| commitment::note(draft, clause)),
             "shortfall" => all.iter().for_each(|clause| match text(&clause["mechanism"], "") {
                 "commitment" => commitment::shortfall(draft, clause),

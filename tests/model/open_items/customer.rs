@@ -335,6 +335,8 @@ impl Drop for Customer {
                     ))
                 });
                 println!("  #{number} {} {}: {}", body.cycle, body.payable, Vec::from_iter(lines).join(", "));
+                let postings = body.balances.iter().map(|posting| format!("{} {}", posting.key, posting.change));
+                println!("      posts {}", Vec::from_iter(postings).join(", "));
             }
         }
     }

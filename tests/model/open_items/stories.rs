@@ -193,6 +193,7 @@ fn repriced_months_keep_their_minimum_and_their_private_rate() {
         (minimum("80"), "falling", "160"),
         (minimum("100"), "falling", "200"),
         (minimum("20"), "falling", "65"),
+        (json!({ "id": "floor", "mechanism": "minimum", "amount": "80", "until": "2025-02" }), "falling", "95"),
         (private("0.08"), "rising", "96"),
         (private("0.15"), "rising", "180"),
         (private("0.3"), "rising", "240"),
@@ -231,4 +232,15 @@ fn a_credit_note_that_follows_a_fee_is_booked_once() {
     acme.close();
     acme.subscribe("main", json!({ "plan": "large" }));
     check(["Income:Sales:Fees", "Income:Refunds"].map(|account| Money(acme.accounts[account])), ["-699", "100"]);
+}
+
+#[test]
+fn top_ups_pay_in_full_after_a_credited_prepayment_was_refilled() {
+    // The prepayment pays for the year and is credited, so the 334 of unused time cannot be spent again.
+    let mut acme = subscriber("year", &[wallet("365")]);
+    acme.credit(1, ALL, None);
+    acme.close();
+    acme.subscribe("main", Value::Null);
+    check([acme.balance(), acme.top_up("20"), acme.uses("api", 50).interim()], ["0", "20", "0"]);
+    check([acme.uses("api", 100).close(), acme.balance()], ["0", "5"]);
 }

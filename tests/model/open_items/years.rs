@@ -9,6 +9,7 @@ use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{LineKind, Source};
+use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::grant_request::Benefit;
 use serde_json::{Value, json};
 
@@ -25,6 +26,8 @@ struct Year {
     /// The number of the running subscription, and whether there is one.
     subscription: (u32, bool),
     is_tax_included: bool,
+    /// The percentages that the tax can change to.
+    tax_rates: [&'static str; 2],
     checked: usize,
     credited_services: BTreeSet<String>,
     /// The net amounts of each service: by cycle, unless later cycles can credit it.
@@ -42,7 +45,19 @@ impl Year {
         clauses.extend([partner, dollars(), wallet("400")].into_iter().filter(|_| random.random_ratio(1, 5)));
         let (acme, (records, subscription, checked, credited_services, nets)) =
             (Customer::new(version, &clauses), Default::default());
-        Year { acme, random, records, subscription, is_tax_included, checked, credited_services, nets, tolerance: CENT }
+        let tax_rates = ["16", "21"];
+        Year {
+            tax_rates,
+            acme,
+            random,
+            records,
+            subscription,
+            is_tax_included,
+            checked,
+            credited_services,
+            nets,
+            tolerance: CENT,
+        }
     }
 
     fn pick<T: Clone>(&mut self, choices: &[T]) -> T {
@@ -121,7 +136,8 @@ impl Year {
             }
             (9, _) => self.top_up(amount),
             (10, _) => {
-                let mut tax = vat(self.pick(&["16", "21"]));
+                let rates = self.tax_rates;
+                let mut tax = vat(self.pick(&rates));
                 tax["included"] = json!(self.is_tax_included);
                 let mut contract = self.acme.contract_with(tax);
                 (contract["effective"], contract["starts"]) = (json!(self.acme.cycle()), json!("2025-01"));
@@ -167,13 +183,20 @@ impl Year {
         let count = self.acme.documents.len();
         let change = self.acme.used(day, service, -units).used(day, service, units).total().0 - total.0;
         let is_alone = self.acme.documents[count..].iter().all(|body| body.cycle == day.cycle());
-        // A balance that the cycle has refilled goes to later cycles first.
-        let mut postings =
-            self.acme.documents.iter().filter(|body| body.cycle == day.cycle()).flat_map(|body| &body.balances);
-        let refills = postings
+        // A freed amount can stay in its balance for later cycles: if the cycle has refilled that balance, or if a
+        // credit note for the purchase has left a later top-up to pay for the usage.
+        let postings = |first: usize| self.acme.documents[first..].iter().flat_map(|body| &body.balances);
+        let of_cycle = self.acme.documents.iter().filter(|body| body.cycle == day.cycle());
+        let refills = of_cycle
+            .flat_map(|body| &body.balances)
             .any(|posting| posting.before.0 > 0 && posting.key.paid().is_some_and(|(_, funder)| funder.is_some()));
+        let is_credited = postings(0).any(|posting| posting.key.kind == BalanceKind::LotRefunded);
+        let draws = postings(count).filter(|posting| {
+            matches!(posting.key.kind, BalanceKind::Credit | BalanceKind::Prepayment | BalanceKind::Forfeited)
+        });
+        let stays_in_balance = (refills || is_credited) && draws.map(|posting| posting.change.0).sum::<i128>() < 0;
         assert!(
-            refills || !(is_settled && is_alone) || change.abs() <= self.tolerance,
+            stays_in_balance || !(is_settled && is_alone) || change.abs() <= self.tolerance,
             "corrections leave {}",
             Money(change)
         );
@@ -267,8 +290,29 @@ fn nothing_comes_back_twice() {
 }
 
 #[test]
-fn a_void_keeps_a_set_off_that_another_bill_has_corrected() {
-    play_whole_year(1455);
+fn the_rules_hold_with_a_tax_rate_of_zero() {
+    for_seeds(150, |seed| {
+        let mut year = Year { tax_rates: ["0", "21"], ..Year::new(seed, MACHINE_VERSION) };
+        year.play(Year::step);
+        year.wind_up();
+    });
+}
+
+/// These seeds reach combinations that fewer than one year in a thousand has.
+#[test]
+fn the_rules_hold_in_rare_years() {
+    for (seed, story) in [
+        (1455, "a void of a set-off that another bill has corrected"),
+        (2665, "proration credits at two tax rates and two exchange rates"),
+        (3903, "a void of a purchase that is credited in full"),
+        (4185, "a void after an earlier cycle has drawn a refill"),
+        (6511, "a plan switch with one seat credited in full and one in part"),
+        (7011, "a correction that lowers the refill of a credited prepayment"),
+        (8048, "a credit note beside other charges' fractions of a cent"),
+    ] {
+        println!("{story}");
+        play_whole_year(seed);
+    }
 }
 
 #[test]

@@ -23,16 +23,18 @@ use crate::pricing::order::Stage;
 type Balances = BTreeMap<BalanceKey, Money>;
 
 /// Gives the bills of one run their postings to lots and liabilities, in place of any that they have. The bills must
-/// be final: differences, if the cycle has earlier ones.
+/// be final: differences, if the cycle has earlier ones. They replace the `voided` documents.
 pub(in crate::billing) fn with_liabilities(
     input: &FoldInput<'_>,
     mut bills: Vec<BillBody>,
+    voided: &[BillBody],
 ) -> Result<Vec<BillBody>, FoldError> {
     let is_relevant = |own: &BalanceChange| matches!(own.key.kind, Prepayment | Purchase) || own.key.is_valuation();
     if bills.iter().flat_map(|bill| &bill.balances).any(is_relevant) {
         bills.iter_mut().for_each(|bill| bill.balances.retain(|own| !own.key.is_valuation()));
         let overflow = || FoldError::Overflow { what: "the value of a prepayment".to_owned() };
-        post_liabilities(&mut bills, &input.balances, &[&input.drawn, &input.drawn_later]).ok_or_else(overflow)?;
+        post_liabilities(&mut bills, &input.balances, &[&input.drawn, &input.drawn_later], voided)
+            .ok_or_else(overflow)?;
     }
     Ok(bills)
 }
@@ -43,6 +45,7 @@ pub(in crate::billing) fn post_liabilities(
     documents: &mut [BillBody],
     before: &Balances,
     others: &[&Balances],
+    voided: &[BillBody],
 ) -> Option<()> {
     let current = documents.iter().filter(|body| body.machine > FIRST_MACHINE);
     let clauses: BTreeSet<Arc<str>> = current.flat_map(changed_prepayments).cloned().collect();
@@ -50,7 +53,7 @@ pub(in crate::billing) fn post_liabilities(
     for (key, amount) in others.iter().copied().chain([before]).flatten().filter(|(key, _)| key.period.is_none()) {
         post(&mut posted, key, *amount);
     }
-    clauses.iter().try_for_each(|clause| Valuation { clause, before, posted: &mut posted }.add_to(documents))
+    clauses.iter().try_for_each(|clause| Valuation { clause, before, posted: &mut posted }.add_to(documents, voided))
 }
 
 /// The prepayments that a document sells, draws on or refunds.
@@ -68,9 +71,11 @@ struct Valuation<'a> {
 }
 
 impl Valuation<'_> {
-    fn add_to(&mut self, documents: &mut [BillBody]) -> Option<()> {
+    fn add_to(&mut self, documents: &mut [BillBody], voided: &[BillBody]) -> Option<()> {
         // A prepayment has no known value if it was paid outside Reckoner, or sold or used before it had lots.
-        let is_valued = self.balances_of(LotAmount).chain(self.balances_of(Liability)).next().is_some();
+        let mut of_voided = voided.iter().flat_map(|body| &body.balances).filter_map(|posting| posting.key.valued());
+        let is_valued = self.balances_of(LotAmount).chain(self.balances_of(Liability)).next().is_some()
+            || of_voided.any(|(clause, _)| clause == self.clause);
         let is_new = self.total(Purchase).is_zero() && self.total(Prepayment).is_zero();
         if !(is_valued || is_new && documents.iter().any(|body| self.change(body, Purchase) > Money::ZERO)) {
             return Some(());

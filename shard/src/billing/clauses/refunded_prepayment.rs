@@ -1,14 +1,27 @@
 //! Keeps a prepayment from paying with money that a credit note has returned (BILLING.md decision 16).
 //!
 //! A credit note can refund usage that the prepayment has paid for. If a correction reverses that usage, its cost does
-//! not become spendable. It pays only for usage that a further correction adds to the same cycle.
+//! not become spendable. It pays only for usage that a further correction adds to the same cycle. A **refill**, the
+//! amount that a proration credit or a rebate returns to the prepayment, reverses usage too.
 
-use crate::base::money::Money;
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::money::{Money, checked_sum};
 use crate::billing::body::bill::FIRST_MACHINE;
-use crate::billing::draft::Terms;
+use crate::billing::draft::{Draft, Terms};
 use crate::contract::balance::BalanceKey;
 
 impl Terms<'_> {
+    /// The cycle's refill. Older machine versions count only that of its earlier bills. `None` on overflow.
+    pub(super) fn refill_of(&self, balance: &BalanceKey, drafts: &[Draft<'_>]) -> Option<Money> {
+        if self.input.machine < THIRD_MACHINE {
+            return self.restored(balance);
+        }
+        let is_funded = |key: &BalanceKey| key.paid().is_some_and(|(_, funder)| funder.as_ref() == Some(balance));
+        let postings = drafts.iter().flat_map(|draft| &draft.balances);
+        let refills = postings.filter(|(key, posting)| posting.change < Money::ZERO && is_funded(key));
+        checked_sum(refills.map(|(_, posting)| -posting.change))
+    }
+
     /// The part of a purchase that this cycle cannot draw because of credit notes. `whole` is the amount that it could
     /// draw without them. `None` on overflow.
     pub(super) fn refunded_of_purchase(
@@ -16,12 +29,19 @@ impl Terms<'_> {
         purchase: &BalanceKey,
         balance: &BalanceKey,
         whole: Money,
+        refill: Money,
     ) -> Option<Money> {
-        let mut used = self.used_of(balance).checked_add(self.used_later(balance))?;
-        if self.input.machine > FIRST_MACHINE {
-            used = used.checked_add(self.posted_in_cycle(balance).max(Money::ZERO))?;
-        }
-        let lost = self.lost(purchase, used)?.checked_sub(self.posted_in_cycle(&purchase.reversed_use()))?;
+        let elsewhere = self.used_of(balance).checked_add(self.used_later(balance))?;
+        let lost = match self.input.machine {
+            FIRST_MACHINE => self.lost(purchase, elsewhere, Money::ZERO)?,
+            ..THIRD_MACHINE => self.lost(purchase, elsewhere.max(self.posted_to(balance)?), Money::ZERO)?,
+            // A cycle cannot draw its own refill or a later one anyway, so their loss must not count a second time.
+            _ => self
+                .lost(purchase, self.posted_to(balance)?, self.restored(balance)?.checked_sub(refill)?)?
+                .checked_sub(refill)?
+                .checked_add(self.used_later(balance).min(Money::ZERO))?,
+        };
+        let lost = lost.checked_sub(self.posted_in_cycle(&purchase.reversed_use()))?;
         let refunded = self.posted_to(&purchase.refunded())?.checked_add(lost.max(Money::ZERO))?;
 
         // The refund of a later top-up comes off that top-up first, which this cycle could not draw of anyway.
@@ -37,28 +57,37 @@ impl Terms<'_> {
         purchase: &BalanceKey,
         balance: &BalanceKey,
         drawn: Money,
+        refill: Money,
     ) -> Option<[(BalanceKey, Money); 2]> {
         let (forfeited, reversed, used) = (purchase.forfeited(), purchase.reversed_use(), self.posted_to(balance)?);
-        let lost = self.lost(purchase, used)?;
+        let revoked = self.restored(balance)?.checked_sub(refill)?;
+        let lost = self.lost(purchase, used, revoked)?;
         let increase = drawn.checked_sub(self.posted_in_cycle(balance))?.checked_sub(self.restored(balance)?)?;
         let newly_reversed = match self.input.machine {
             FIRST_MACHINE => Money::ZERO,
-            _ if increase < Money::ZERO => self.lost(purchase, used.checked_add(increase)?)?.checked_sub(lost)?,
+            _ if increase < Money::ZERO => {
+                self.lost(purchase, used.checked_add(increase)?, revoked)?.checked_sub(lost)?
+            }
             _ => -increase.min(self.posted_in_cycle(&reversed)).min(lost),
         };
-        let newly_forfeited = match drawn.is_zero() {
-            true => Money::ZERO,
-            false => lost.checked_add(newly_reversed.min(Money::ZERO))?.checked_sub(self.posted_to(&forfeited)?)?,
+        let unposted = lost.checked_sub(self.posted_to(&forfeited)?)?;
+        let newly_forfeited = match self.input.machine {
+            _ if drawn.is_zero() => unposted.min(Money::ZERO),
+            ..THIRD_MACHINE => unposted.checked_add(newly_reversed.min(Money::ZERO))?,
+            _ => unposted.checked_add(newly_reversed)?,
         };
 
         let posting = |key: BalanceKey, new| self.posted_in_cycle(&key).checked_add(new).map(|sum| (key, sum));
         Some([posting(forfeited, newly_forfeited)?, posting(reversed, newly_reversed)?])
     }
 
-    /// The refunded use that no charge accounts for, if bills have `used` so much of the prepayment.
-    fn lost(&self, purchase: &BalanceKey, used: Money) -> Option<Money> {
-        let reversed = self.posted_to(&purchase.refunded_use())?.checked_sub(used.max(Money::ZERO))?;
-        Some(reversed.max(self.posted_to(&purchase.forfeited())?))
+    /// The refunded use that no charge accounts for, if bills have `used` so much of the prepayment and this one has
+    /// `revoked` some of their refill. That is negative if the refill grows.
+    fn lost(&self, purchase: &BalanceKey, used: Money, revoked: Money) -> Option<Money> {
+        let used = used.checked_add(revoked)?.max(Money::ZERO);
+        let forfeited = self.posted_to(&purchase.forfeited())?;
+        let forfeited = forfeited.checked_sub(revoked.min(forfeited).max(Money::ZERO))?;
+        Some(self.posted_to(&purchase.refunded_use())?.checked_sub(used)?.max(forfeited))
     }
 
     fn posted_in_cycle(&self, balance: &BalanceKey) -> Money {

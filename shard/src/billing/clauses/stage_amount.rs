@@ -253,7 +253,8 @@ impl<'a> Terms<'a> {
         let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
         let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
         let whole = self.topped_up(&balance, prepayment.amount);
-        let refunded = self.refunded_of_purchase(&purchase, &balance, whole);
+        let refill = self.refill_of(&balance, drafts).ok_or_else(overflow)?;
+        let refunded = self.refunded_of_purchase(&purchase, &balance, whole, refill);
         let bought = refunded.and_then(|refunded| whole.checked_sub(refunded)).ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
@@ -270,7 +271,7 @@ impl<'a> Terms<'a> {
             (rest, invoiced) = (newer, next.map(|next| &next.invoiced));
         }
 
-        let postings = self.refunded_use_postings(&purchase, &balance, drawn).ok_or_else(overflow)?;
+        let postings = self.refunded_use_postings(&purchase, &balance, drawn, refill).ok_or_else(overflow)?;
         for (key, amount) in postings.into_iter().filter(|(_, amount)| !amount.is_zero()) {
             let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
             drafts[index].draw(&key, self.used_of(&key), amount).ok_or_else(overflow)?;

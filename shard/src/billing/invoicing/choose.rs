@@ -34,7 +34,7 @@ pub fn purchases(input: &FoldInput<'_>, bodies: Vec<BillBody>, until: Timestamp)
             bought.push(only(input, &body, &lines, taxes).ok_or_else(overflow)?);
         }
     }
-    with_liabilities(input, bought)
+    with_liabilities(input, bought, &[])
 }
 
 /// Whether a line is a fee that is billed at once and begins by then, or a prepayment.

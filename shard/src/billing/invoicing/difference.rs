@@ -207,7 +207,7 @@ pub(crate) fn further_with_hashes(
 ) -> Result<Vec<BillBody>, FoldError> {
     let mut bills = differences(input, bodies, (earlier, hash_of))?;
     limit_bills(input, &mut bills, (earlier, &[]), input.machine)?;
-    with_liabilities(input, bills)
+    with_liabilities(input, bills, &[])
 }
 
 /// The same before credit notes are applied.

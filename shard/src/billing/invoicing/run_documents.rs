@@ -12,6 +12,7 @@ use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{BillBody, Line, Source, drawn};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
+use crate::billing::open_items::charges::amount_of;
 use crate::billing::open_items::further_bill::postings_elsewhere;
 use crate::billing::open_items::invoiced::credited_amounts;
 use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};
@@ -56,7 +57,7 @@ impl RatingRun<'_> {
         };
         input.drawn = of_valid_documents;
         let notes = limit_bills(&input, &mut bills, (earlier, voided), credit_rules)?;
-        let mut documents = with_liabilities(&input, bills)?;
+        let mut documents = with_liabilities(&input, bills, voided)?;
         let credited_payer = self.void.filter(|_| !notes.is_empty()).map(|(void, _)| &void.payer);
         documents.retain(|body| is_issued(body) || Some(&body.payer) == credited_payer);
 
@@ -118,8 +119,10 @@ fn remember_postings(input: &mut FoldInput<'_>, voided: &[BillBody]) {
                 .iter()
                 .flat_map(|contract| &contract.clauses)
                 .find_map(|clause| clause.amount_of(&funder));
-            let used: i128 =
-                [&input.balances, &input.drawn].iter().filter_map(|balances| Some(balances.get(&key)?.0)).sum();
+            // A correction of an earlier cycle can have drawn an amount that a later cycle returned.
+            let [before, valid, later] =
+                [&input.balances, &input.drawn, &input.drawn_later].map(|balances| amount_of(balances, &key).0);
+            let used = (before + later.min(0)).max(0) + valid;
             amount = amount.min(Money((whole.unwrap_or_default().0 - used).max(0)));
         }
         post(&mut input.drawn, &key, amount);

@@ -7,8 +7,8 @@ use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of, wi
 use super::fee_key::fee_key;
 use crate::base::money::{Money, Rate};
 use crate::billing::adjustments::already_refunded::ALREADY_REFUNDED;
-use crate::billing::adjustments::paid_terms::{AT_RATE_OF_THEN, taxes_of};
-use crate::billing::adjustments::return_stage::GOES_BACK;
+use crate::billing::adjustments::funders::GOES_BACK;
+use crate::billing::adjustments::paid_terms::{AT_RATE_OF_THEN, exchange_difference, taxes_of};
 use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::invoicing::cycle::post;
 use crate::billing::rating::attribute::prorata;
@@ -130,8 +130,10 @@ impl Charges {
         let mut counted = Balances::new();
         for (item, payments) in by_item {
             let returned = payments.iter().map(|(_, amount)| converted(bill, *amount)).sum::<Option<i128>>()?;
-            let in_money =
-                |(key, amount): &(&BalanceKey, Money)| after_set_off(key, amount.0, &self.postings, &mut counted);
+            let in_money = |(key, amount): &(&BalanceKey, Money)| {
+                let rest = after_set_off(key, amount.0, &self.postings, &mut counted);
+                rest + exchange_difference(elsewhere, key, bill.exchange.as_ref(), Money(rest)).0
+            };
             let parts =
                 prorata(returned - returns.adjustments.net_of(item), &Vec::from_iter(payments.iter().map(in_money)));
             for ((key, _), part) in payments.iter().zip(parts) {
@@ -195,6 +197,6 @@ pub(super) fn postings_of(documents: &[&BillBody]) -> Balances {
     postings
 }
 
-pub(super) fn amount_of(balances: &Balances, key: &BalanceKey) -> Money {
+pub(in crate::billing) fn amount_of(balances: &Balances, key: &BalanceKey) -> Money {
     balances.get(key).copied().unwrap_or_default()
 }

@@ -91,7 +91,7 @@ fn within(bill: &Amounts, open: &Amounts, charged: &Amounts, unit: MinorUnit) ->
     for (name, service) in &bill.0 {
         let net = |(key, net): (&ChargeKey, &i128)| match (charged.net_of(key), open.net_of(key).min(*net)) {
             (whole @ ..0, _) => (key.clone(), (*net).clamp(whole, 0)),
-            (_, net) => (key.clone(), if net > -unit.0 { net } else { 0 }),
+            (_, rest) => (key.clone(), if rest > -unit.0 && *net != 0 { rest } else { 0 }),
         };
         let (mut nets, open): (ByCharge, _) = (service.charges.iter().map(net).collect(), open.of(name));
         if nets.values().sum::<i128>() > open.net().max(0) {
@@ -143,7 +143,7 @@ pub(super) fn finish_note(
     let changes = postings.into_iter().filter(|(_, change)| !change.is_zero());
     note.balances =
         changes.map(|(key, change)| BalanceChange { before: amount_of(posted, &key), key, change }).collect();
-    post_liabilities(std::slice::from_mut(&mut note), posted, &[])?;
+    post_liabilities(std::slice::from_mut(&mut note), posted, &[], &[])?;
 
     for key in in_full.iter().filter(|key| FeeName::of(key).is_some()) {
         let charges = &mut amounts.service(&key.0.service).charges;

@@ -133,11 +133,15 @@ impl Credits {
         Some(())
     }
 
-    /// Whether a credit has already followed a fee to another plan.
-    pub fn has_left_plan(&self, old: FeeName<'_>) -> bool {
-        let is_successor = |key| FeeName::of(key).is_some_and(|fee| fee.succeeds(old) && !fee.has_plan_of(old));
-        let moved = self.applied.minus(&self.issued());
-        moved.nets().any(|(key, net)| net > 0 && is_successor(key))
+    /// Whether the credit of an `old` fee has already followed it to another plan. `moved` has the gains and losses of
+    /// the other fees, so only a surplus can have come from this one.
+    pub fn has_left_plan(&self, old: FeeName<'_>, moved: &Amounts, unit: MinorUnit) -> bool {
+        let fees = || {
+            let movable = moved.nets().filter(|(key, net)| *net > 0 || !self.in_full.contains(key));
+            movable.filter_map(|(key, net)| Some((FeeName::of(key).filter(|fee| fee.has_subscription_of(old))?, net)))
+        };
+        !unit.is_rounding(fees().map(|(_, net)| net).sum::<i128>().max(0))
+            && fees().any(|(fee, net)| net > 0 && fee.succeeds(old) && !fee.has_plan_of(old))
     }
 }
 

@@ -32,6 +32,10 @@ impl<'k> FeeName<'k> {
         self.sku.split('/').next() == other.sku.split('/').next()
     }
 
+    pub fn has_subscription_of(self, other: FeeName<'_>) -> bool {
+        self.position().zip(other.position()).is_some_and(|((id, _), (other_id, _))| id == other_id)
+    }
+
     /// Whether it takes over time of an `old` fee of the same plan subscription. Such fees are numbered in the order in
     /// which they begin.
     pub fn succeeds(self, old: FeeName<'_>) -> bool {

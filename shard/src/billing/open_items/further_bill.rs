@@ -155,7 +155,7 @@ fn inherit(credits: &mut Credits, input: &FoldInput<'_>, (bills, items): (&[&Bil
         }
     }
 
-    let (mut note, unit) = (Note::default(), MinorUnit::of(bill));
+    let (mut note, mut in_full, unit) = (Note::default(), Vec::new(), MinorUnit::of(bill));
     for (paid, _) in
         items.charges.postings.iter().filter(|(key, change)| key.kind == BalanceKind::PaidAhead && change.0 < 0)
     {
@@ -163,14 +163,17 @@ fn inherit(credits: &mut Credits, input: &FoldInput<'_>, (bills, items): (&[&Bil
         let worth = amount.checked_add(exchange_difference(&input.balances, paid, bill.exchange.as_ref(), amount))?;
         note.amounts.add_net(fee, unit.round(converted(bill, worth)?));
 
-        // A credit note that came after the plan change does not undo the move.
         let [left, credited, shared] =
             [paid, &paid.credited(), &paid.refunded()].map(|key| amount_of(&input.balances, key).0);
         let open = converted(bill, Money(left - credited - shared))?;
-        if unit.is_rounding(open.max(0)) && !credits.has_left_plan(FeeName::of(fee)?) {
-            credits.in_full.insert(fee.clone());
-        }
+        in_full.extend(unit.is_rounding(open.max(0)).then_some(fee));
     }
+
+    // A credit note that came after the plan change does not undo the move.
+    let mut moved = credits.applied.minus(&credits.issued());
+    note.amounts.nets().filter(|(fee, _)| !in_full.contains(fee)).for_each(|(fee, net)| moved.add_net(fee, -net));
+    in_full.retain(|fee| FeeName::of(fee).is_none_or(|fee| !credits.has_left_plan(fee, &moved, unit)));
+    credits.in_full.extend(in_full.into_iter().cloned());
     credits.notes.push(note);
     Some(())
 }

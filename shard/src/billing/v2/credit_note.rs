@@ -47,7 +47,7 @@ pub(in crate::billing) fn refund_under(
         None => allocation.take(amount, amount == left)?,
     };
     note.balances = allocation.postings(&taken, chosen.as_ref(), posted)?;
-    post_liabilities(std::slice::from_mut(&mut note), posted, &[])?;
+    post_liabilities(std::slice::from_mut(&mut note), posted, &[], &[])?;
     taken.append_as_credits(&mut note, asked.number)?;
     if note.lines.is_empty() {
         append_unallocated(&mut note, asked.number, -amount);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::model::balance::name;
+use crate::model::balance::{name, paid_by};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, ten_to, whole};
 use crate::model::refunds::of;
@@ -39,10 +39,16 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
     let forfeited = name("forfeited", text(&clause["id"], ""));
     let (reversed, forfeited_so_far) = (name("reversed_use", text(&clause["id"], "")), draft.posted_to(&forfeited));
-    let gone = |still_used: Exact| (&used - still_used.max(whole(0))).max(forfeited_so_far.clone());
+    // A refill reverses usage, and a correction that lowers the refill brings that usage back.
+    let refills = draft.postings.iter().filter(|(name, _)| paid_by(name).is_some_and(|by| by == balance_name));
+    let refill = -refills.map(|(_, amount)| amount).filter(|amount| **amount < whole(0)).total();
+    let revoked = draft.restored(&balance_name) - &refill;
+    let stays_forfeited = (&forfeited_so_far - revoked.clone().max(whole(0))).max(whole(0));
+    let gone = |still_used: Exact| (&used - (still_used + &revoked).max(whole(0))).max(stays_forfeited.clone());
     // Refunded usage that this cycle has lost by a correction may come again.
     let (own, may_return) = (of(draft.drawn, &balance_name), of(draft.drawn, &reversed));
-    let came_back = (gone(draft.used_elsewhere(&balance_name) + own.clone().max(whole(0))) - &may_return).max(whole(0));
+    let not_yet_there = refill - draft.used_later(&balance_name).min(whole(0));
+    let came_back = (gone(draft.posted_to(&balance_name)) - not_yet_there - &may_return).max(whole(0));
     // Refunds of later top-ups count only where all that was bought would not suffice otherwise.
     let (amount, lost) = (draft.topped_up(&balance_name, clause), unused + came_back);
     let [purchase, of_unused, of_used] =
@@ -76,10 +82,9 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let (more, gone_before) = (&drawn - own - draft.restored(&balance_name), gone(draft.posted_to(&balance_name)));
     let returns = more.clone().max(whole(0)).min(may_return.clone()).min(gone_before.clone());
     let leaves = gone(draft.posted_to(&balance_name) + more.min(whole(0))) - &gone_before;
-    draft.post(&reversed, may_return + leaves - &returns);
-    if drawn > whole(0) {
-        draft.post(&forfeited, gone_before - returns - forfeited_so_far);
-    }
+    draft.post(&reversed, may_return + &leaves - &returns);
+    let unposted = gone_before - forfeited_so_far;
+    draft.post(&forfeited, if drawn > whole(0) { unposted + leaves - returns } else { unposted.min(whole(0)) });
     draft.post(&balance_name, drawn);
     draft.charge_missing(clause, &balance_name, &bought);
 }

@@ -150,3 +150,17 @@ class OpenItems(PriceListTest):
         code, output = self.attempt("apply", prices, contract)
         self.assertEqual(code, 1)
         self.assertIn("minimum floor covers the annual volume price up", output)
+
+    def test_a_correction_of_credited_usage_warns(self):
+        self.sign_up("")
+        self.use("acme", "2026-07-05")
+        self.use("acme", "2026-07-06", usage_type="storage")
+        self.close("acme", "2026-07")
+        self.shop.run("bills refund --customer acme --bill acme-0001 --line 1 --amount 36 --reason Outage")
+        for usage_type, warns in [("storage", False), ("calls", True)]:
+            row = {"id": usage_type, "account": "acme", "service": "api", "usage_type": usage_type, "quantity": "-10"}
+            rows = json.dumps(row | {"start": "2026-07-05", "corrects": "earlier"})
+            self.shop.run(f"usage push -f {self.shop.write('less.jsonl', rows)}", (0, 2))
+            done = self.shop.attempt("bills issue --customer acme --cycle 2026-07")
+            self.assertEqual("credit note acme-0002" in done.stderr, warns, done.stderr)
+        self.assertEqual(self.payables(), ["480.00", "-36.00", "-12.00", "-36.00"])

@@ -172,6 +172,7 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
 pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
     let IssueArguments { customer, cycle } = arguments;
     let reply = client.issue(customer, *cycle).await?;
+    reply.warning.iter().for_each(|warning| out.warn(warning));
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
         let (customer, state) = (customer.to_string(), reply.state.clone());

@@ -20,7 +20,7 @@ use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tokio::time::{Instant, sleep};
 
-use super::{issued, numbers};
+use super::{credited_usage, issued, numbers};
 use crate::api::wire;
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
@@ -171,6 +171,7 @@ pub(super) async fn made(
         let out = |state: &str, bills| CloseReply {
             state: state.to_owned(),
             bills,
+            warning: None,
             unpriced_series: view.unpriced_series(root, cycle),
             grace_until_ns: grace_end(view, root, cycle).filter(|_| ended_grace),
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
@@ -192,6 +193,7 @@ pub(super) async fn made(
         if is_made && (!has_more || Instant::now() >= deadline) {
             let mut summaries = Vec::new();
             let mut bills = issued::of_cycle(context, view, root, cycle).await?;
+            let warning = credited_usage::warning(context, root, &bills, run).await?;
             bills.retain(|bill| bill.run == run || (run.is_none() && bill.kind == Kind::Shortfall));
             let later =
                 cycles.off_cycle.iter().map(|own| &own.run).filter(|own| own.cycle > cycle && own.cause == Cause::Late);
@@ -207,7 +209,7 @@ pub(super) async fn made(
             for bill in &bills {
                 summaries.push(issued::summary(context, root, bill).await?);
             }
-            return Ok(out("issued", summaries));
+            return Ok(CloseReply { warning, ..out("issued", summaries) });
         }
 
         // A timeout is not an error, since the close continues without the caller.

@@ -4,6 +4,7 @@ mod allowance;
 mod bill_run;
 pub mod bills;
 pub(super) mod close;
+mod credited_usage;
 mod explain;
 pub(super) mod invoices;
 pub mod issued;

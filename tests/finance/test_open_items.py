@@ -149,7 +149,7 @@ class OpenItems(PriceListTest):
         contract = {"kind": "Contract", "customer": "acme", "effective": "2026-11", "clauses": clauses}
         code, output = self.attempt("apply", prices, contract)
         self.assertEqual(code, 1)
-        self.assertIn("minimum floor covers the annual volume price up", output)
+        self.assertIn("clause floor covers the annual volume price up", output)
 
     def test_a_correction_of_credited_usage_warns(self):
         self.sign_up("")

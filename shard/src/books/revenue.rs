@@ -178,6 +178,9 @@ impl RevenueSums {
                 };
                 let lines = Vec::from_iter(body.lines.iter().filter(is_of_clause));
                 let difference = converted(lines.iter().map(|line| line.amount.0).sum()) - value;
+                if lines.is_empty() && difference != 0 {
+                    self.add(key, &id, [difference, 0]);
+                }
                 for (line, part) in
                     lines.iter().zip(prorata(difference, &Vec::from_iter(lines.iter().map(|line| line.amount.0.abs()))))
                 {

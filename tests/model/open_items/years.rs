@@ -309,6 +309,10 @@ fn the_rules_hold_in_rare_years() {
         (6511, "a plan switch with one seat credited in full and one in part"),
         (7011, "a correction that lowers the refill of a credited prepayment"),
         (8048, "a credit note beside other charges' fractions of a cent"),
+        (43284, "corrections that shift a prepayment while the proration credit's cycle is open"),
+        (52861, "a credit note that moves to the successor of a fee credited in full"),
+        (60514, "a credit that pays for two seats, one of which has a credit note"),
+        (62539, "a void that drops a draw on a credited prepayment"),
     ] {
         println!("{story}");
         play_whole_year(seed);

@@ -77,7 +77,16 @@ impl DifferentialTest {
                 *sums.entry(key).or_default() -= rounded(&(money(line.amount) * rate(body)), 6);
             }
         }
-        moved.into_iter().for_each(|(key, amount)| *issued.entry(key).or_default() += amount.max(whole(0)));
+        let mut gains = BTreeMap::<_, Exact>::new();
+        for ((payer, series, sku, _), amount) in &moved {
+            *gains.entry((payer, series, sku)).or_default() += amount.clone().max(whole(0));
+        }
+        for (key @ (payer, series, sku, _), amount) in &moved {
+            let gain = gains.entry((payer, series, sku)).or_default();
+            let change = amount.clone().max(-&*gain);
+            *gain += change.clone().min(whole(0));
+            *issued.entry(key.clone()).or_default() += change;
+        }
         for ((payer, ..), amount) in &mut issued {
             *amount = rounded(
                 &(&*amount

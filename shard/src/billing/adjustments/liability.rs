@@ -30,7 +30,7 @@ pub(in crate::billing) fn with_liabilities(
     voided: &[BillBody],
 ) -> Result<Vec<BillBody>, FoldError> {
     let is_relevant = |own: &BalanceChange| matches!(own.key.kind, Prepayment | Purchase) || own.key.is_valuation();
-    if bills.iter().flat_map(|bill| &bill.balances).any(is_relevant) {
+    if bills.iter().chain(voided).flat_map(|bill| &bill.balances).any(is_relevant) {
         bills.iter_mut().for_each(|bill| bill.balances.retain(|own| !own.key.is_valuation()));
         let overflow = || FoldError::Overflow { what: "the value of a prepayment".to_owned() };
         post_liabilities(&mut bills, &input.balances, &[&input.drawn, &input.drawn_later], voided)
@@ -47,7 +47,7 @@ pub(in crate::billing) fn post_liabilities(
     others: &[&Balances],
     voided: &[BillBody],
 ) -> Option<()> {
-    let current = documents.iter().filter(|body| body.machine > FIRST_MACHINE);
+    let current = documents.iter().chain(voided).filter(|body| body.machine > FIRST_MACHINE);
     let clauses: BTreeSet<Arc<str>> = current.flat_map(changed_prepayments).cloned().collect();
     let mut posted = Balances::new();
     for (key, amount) in others.iter().copied().chain([before]).flatten().filter(|(key, _)| key.period.is_none()) {
@@ -84,7 +84,11 @@ impl Valuation<'_> {
         // One payer can draw on a lot that another one buys in the same run.
         documents.iter_mut().try_for_each(|body| self.post_lot(body))?;
         for body in documents {
-            if changed_prepayments(body).any(|clause| **clause == *self.clause) {
+            let changes = |body: &BillBody| changed_prepayments(body).any(|clause| **clause == *self.clause);
+            // A cancellation negates its bill's posting, which a credit note may have outdated since.
+            let (is_changed, is_replacement) =
+                (changes(body), voided.iter().any(|old| old.payer == body.payer && changes(old)));
+            if is_changed || is_replacement && !self.liability_changes()?.is_empty() {
                 self.count(body, Prepayment);
                 self.post_liability(body)?;
             }
@@ -109,11 +113,16 @@ impl Valuation<'_> {
     /// Brings the liability to the value of the unspent lots. The posting in the document's own currency is made even
     /// if it is zero, because it tells the journal that the prepayment is valued.
     fn post_liability(&mut self, body: &mut BillBody) -> Option<()> {
-        let (mut changes, own) = (self.unspent_value()?, self.liability(body.currency));
+        let mut changes = self.liability_changes()?;
+        changes.entry(self.liability(body.currency)).or_default();
+        changes.into_iter().try_for_each(|(key, change)| self.post(body, key, change))
+    }
+
+    fn liability_changes(&self) -> Option<Balances> {
+        let mut changes = self.unspent_value()?;
         self.balances_of(Liability).for_each(|(key, amount)| post(&mut changes, key, -*amount));
         changes.retain(|_, change| !change.is_zero());
-        changes.entry(own).or_default();
-        changes.into_iter().try_for_each(|(key, change)| self.post(body, key, change))
+        Some(changes)
     }
 
     /// The value of the amount that can still be spent, by liability.

@@ -1,10 +1,15 @@
 //! Claims: the payments that other cycles can credit automatically. They are fees in advance, charges under annual
 //! tiers, and commitment shortfalls. Balances connect them with those cycles in both directions.
 
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, converted, divide, priced, scaled, with_taxes};
 use super::charges::{Balances, Charges, after_set_off, amount_of};
 use super::fee_key::{FeeName, item_key};
+use crate::base::id::AccountId;
 use crate::base::money::{Money, Rate};
+use crate::base::time::Period;
 use crate::billing::adjustments::paid_terms::taxes_of;
 use crate::billing::body::bill::BillBody;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -54,17 +59,24 @@ fn is_paid_until(charge: &ChargeKey, key: &BalanceKey) -> bool {
     FeeName::of(charge).zip(key.period).is_none_or(|(fee, period)| fee.until == period.until.date().to_string())
 }
 
-/// The amounts that other cycles have paid back in money. Those cycles saw the payments as they were `before`. If one
-/// is lower now, they will be corrected to the same share of it.
+/// The amounts that other cycles have paid back in money. If a payment is lower than `before`, they will be corrected
+/// to the same share of it. That share counts all funders, because an open cycle may have seen another split.
 pub(super) fn returned(
     (charges, claims): (&Charges, &[Claim]),
     bill: &BillBody,
     (elsewhere, before): (&Balances, &Balances),
 ) -> Option<Amounts> {
     let (mut all, mut counted) = (transferred(charges, bill)?, Balances::new());
+    let totals = LazyCell::new(|| [elsewhere, before].map(with_all_funders));
     for claim @ Claim { key, .. } in claims {
         let (paid, paid_before) = (amount_of(&charges.postings, key).0, amount_of(before, key).0);
-        let amount = scaled(-amount_of(elsewhere, key).0, paid.min(paid_before), paid_before).clamp(0, paid);
+        let mut amount = (-amount_of(elsewhere, key).0).clamp(0, paid);
+        if amount > 0 && paid < paid_before {
+            let total = |sums: &BTreeMap<_, i128>| sums.get(&paid_charge(key)?).copied();
+            let (returned, whole) =
+                total(&totals[0]).zip(total(&totals[1])).unwrap_or((amount_of(elsewhere, key).0, paid_before));
+            amount = scaled(-returned, paid, whole).clamp(0, amount);
+        }
         let amount = after_set_off(key, amount, elsewhere, &mut counted);
         if amount > 0 {
             let weights = claim.all_parts().map(|(charge, part)| (charge.clone(), *part)).collect();
@@ -75,6 +87,22 @@ pub(super) fn returned(
         }
     }
     Some(all)
+}
+
+/// The subscription or the price, the period and the payer of a payment.
+type PaidCharge<'k> = (String, Period, &'k AccountId);
+
+fn paid_charge(key: &BalanceKey) -> Option<PaidCharge<'_>> {
+    Some((key.paid()?.0, key.period?, key.payer.as_ref()?))
+}
+
+/// Adds up the payments for each charge, in money and by its funders.
+fn with_all_funders(postings: &Balances) -> BTreeMap<PaidCharge<'_>, i128> {
+    let mut sums = BTreeMap::new();
+    for (charge, amount) in postings.iter().filter_map(|(key, amount)| Some((paid_charge(key)?, amount))) {
+        *sums.entry(charge).or_default() += amount.0;
+    }
+    sums
 }
 
 /// Balances do not record a tax rate of 0, but its taxable amount falls too.

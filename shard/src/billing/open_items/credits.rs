@@ -134,14 +134,17 @@ impl Credits {
     }
 
     /// Whether the credit of an `old` fee has already followed it to another plan. `moved` has the gains and losses of
-    /// the other fees, so only a surplus can have come from this one.
+    /// the other charges. Only a gain that their losses do not explain has come from this fee.
     pub fn has_left_plan(&self, old: FeeName<'_>, moved: &Amounts, unit: MinorUnit) -> bool {
-        let fees = || {
-            let movable = moved.nets().filter(|(key, net)| *net > 0 || !self.in_full.contains(key));
-            movable.filter_map(|(key, net)| Some((FeeName::of(key).filter(|fee| fee.has_subscription_of(old))?, net)))
+        let is_successor =
+            |key: &ChargeKey| FeeName::of(key).is_some_and(|fee| fee.succeeds(old) && !fee.has_plan_of(old));
+        let notes = Vec::from_iter(self.notes.iter().filter(|note| note.billed.keys().any(is_successor)));
+        let can_pass_on = |key: &ChargeKey| {
+            FeeName::of(key).is_some_and(|fee| fee.has_subscription_of(old)) && !self.in_full.contains(key)
+                || notes.iter().any(|note| note.billed.contains_key(key))
         };
-        !unit.is_rounding(fees().map(|(_, net)| net).sum::<i128>().max(0))
-            && fees().any(|(fee, net)| net > 0 && fee.succeeds(old) && !fee.has_plan_of(old))
+        let counted = moved.nets().filter(|(key, net)| if *net > 0 { is_successor(key) } else { can_pass_on(key) });
+        !unit.is_rounding(counted.map(|(_, net)| net).sum::<i128>().max(0))
     }
 }
 

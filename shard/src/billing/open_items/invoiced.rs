@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::amounts::{ChargeKey, MinorUnit, priced};
+use super::amounts::{ByCharge, ChargeKey, MinorUnit, priced};
 use super::charges::{Balances, Charges};
 use super::credits::{Credits, has_credits, notes_and_bills};
-use super::fee_key::FeeName;
+use super::fee_key::{FeeName, item_key};
 use crate::base::id::AccountId;
 use crate::base::money::Money;
 use crate::base::time::CycleId;
@@ -25,12 +25,17 @@ pub(in crate::billing) fn credited_amounts<'b>(
         let (mut notes, bills) = notes_and_bills(&documents);
         notes.sort_by_key(|note| note.machine);
         let credits = Credits::of(&bills, &notes).unwrap_or_default();
-        let issued = credits.issued();
-        for (key, _) in issued.nets().chain(credits.applied.nets()) {
+        let (issued, mut gains) = (credits.issued(), ByCharge::new());
+        let moves = credits.applied.minus(&issued);
+        moves.nets().for_each(|(key, net)| *gains.entry(item_key(key)).or_default() += net.max(0));
+        for (key, moved) in moves.nets() {
+            // An amount that has moved to another subscription to the same fee counts only there.
+            let gain = gains.entry(item_key(key)).or_default();
+            let change = moved.max(-*gain);
+            *gain += change.min(0);
             let charge =
                 fee_of(key).map_or_else(|| SettledCharge::Item(key.0.clone(), key.1.clone()), SettledCharge::Fee);
-            let amount = priced(bills[0], issued.net_of(key).max(credits.applied.net_of(key)));
-            all.insert(payer, charge, amount.unwrap_or_default());
+            all.insert(payer, charge, priced(bills[0], issued.net_of(key) + change).unwrap_or_default());
         }
     }
     all

@@ -51,3 +51,8 @@ fn prices_change_on_their_dates() {
 fn later_actions_leave_invoices_intact() {
     run("test_open_items");
 }
+
+#[test]
+fn one_call_signs_a_self_serve_customer_up() {
+    run("test_sign_up");
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::Args;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::CreateCustomerRequest;
+use reckoner_sdk::proto::{CreateCustomerRequest, CreateCustomerRequestV2};
 use reckoner_sdk::record_text::Value;
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use serde_json::value::RawValue;
@@ -22,7 +22,7 @@ use super::table::reader::{ExpectedHeader, RowFault, TableReader};
 use super::table::times::TimeReader;
 
 /// The columns of a customer import.
-const COLUMNS: [&str; 17] = [
+const COLUMNS: [&str; 21] = [
     "customer",
     "since",
     "contract",
@@ -30,6 +30,10 @@ const COLUMNS: [&str; 17] = [
     "plan",
     "seats",
     "wave",
+    "zone",
+    "day",
+    "at_once",
+    "trial_until",
     "name",
     "email",
     "address",
@@ -48,7 +52,7 @@ const METADATA_PREFIX: &str = "metadata.";
 
 /// The columns that hold numbers and days, in imports of customers and of payers.
 const NUMBERS: [&str; 2] = ["seats", "amount"];
-const DAYS: [&str; 3] = ["since", "due", "signed"];
+const DAYS: [&str; 4] = ["since", "trial_until", "due", "signed"];
 /// The optional columns that decide what is billed or collected.
 const TERMS: [&str; 8] = ["since", "plan", "seats", "wave", "contract", "due", "currency", "payer"];
 
@@ -92,12 +96,24 @@ impl ImportOptions {
     }
 }
 
-/// The rows of a customer import. `notes` receives what is skipped.
+/// [`customers_v2`] for rows without `zone`, `day`, `at_once` and `trial_until`.
 pub fn customers(
     input: &Input,
     options: &ImportOptions,
     notes: &mut Vec<String>,
 ) -> Result<Lines<CreateCustomerRequest>, Error> {
+    let released = |row: CreateCustomerRequestV2| {
+        row.released().ok_or_else(|| "the row has a newer field; read the file with `customers_v2`".to_owned())
+    };
+    Ok(Box::new(customers_v2(input, options, notes)?.map(move |(line, row)| (line, row.and_then(released)))))
+}
+
+/// The rows of a customer import. `notes` receives what is skipped.
+pub fn customers_v2(
+    input: &Input,
+    options: &ImportOptions,
+    notes: &mut Vec<String>,
+) -> Result<Lines<CreateCustomerRequestV2>, Error> {
     let rows: Lines<Cells> = match input.first_letter() {
         Some(b'[') => {
             return Err(
@@ -131,6 +147,8 @@ fn json_cells(text: &[u8]) -> Result<Cells, String> {
             && let Ok(lines) = serde_json::from_str::<Vec<String>>(raw.get())
         {
             cells.insert(name, lines.join("\n"));
+        } else if name == "at_once" && matches!(raw.get(), "true" | "false") {
+            cells.insert(name, raw.get().to_owned());
         } else {
             let value = Value::of_raw(raw).map_err(|why| format!("`{name:.40}`: {why}"))?;
             cells.insert(name, value.0.into_owned());
@@ -139,8 +157,8 @@ fn json_cells(text: &[u8]) -> Result<Cells, String> {
     Ok(cells)
 }
 
-fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
-    let (mut row, mut metadata) = (CreateCustomerRequest::default(), BTreeMap::new());
+fn customer_of(cells: Cells) -> Result<CreateCustomerRequestV2, String> {
+    let (mut row, mut metadata) = (CreateCustomerRequestV2::default(), BTreeMap::new());
     for (name, value) in cells {
         match name.as_str() {
             "customer" => row.customer = value,
@@ -150,6 +168,10 @@ fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
             "plan" => row.plan = value,
             "seats" => row.seats = value,
             "wave" => row.wave = value,
+            "zone" => row.zone = value,
+            "day" => row.day = value,
+            "at_once" => row.at_once = flag(&value)?,
+            "trial_until" => row.trial_until = value,
             "name" => row.name = value,
             "email" => row.email = value,
             "address" | "address_2" | "address_3" | "address_4" => row.address.push(value),
@@ -166,6 +188,15 @@ fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
         row.metadata = metadata_out(&metadata);
     }
     Ok(row)
+}
+
+fn flag(text: &str) -> Result<Option<bool>, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "" => Ok(None),
+        "true" | "yes" | "1" => Ok(Some(true)),
+        "false" | "no" | "0" => Ok(Some(false)),
+        _ => Err(format!("'{text:.40}' is not a valid value for `at_once`; use true or false")),
+    }
 }
 
 /// The rows of a table that has the column `customer` and any of the other `columns`.

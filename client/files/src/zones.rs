@@ -6,8 +6,8 @@
 use jiff::Timestamp as Instant;
 use jiff::tz::{Offset, TimeZoneDatabase};
 use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::calendar::{ZoneOffsetDocument, read_offset};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::calendar::{Calendar, ZoneOffsetDocument, read_offset};
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_hours::ZoneDocument;
 use reckoner_shard::pricing::zones::offset;
@@ -37,6 +37,16 @@ pub fn list_offsets(document: &mut HierarchyDocument) {
     };
     let zone = zone(&TimeZoneDatabase::bundled(), name, cycles.first.previous().start());
     cycles.offsets = zone.map(|zone| zone.offsets).unwrap_or_default();
+}
+
+/// The calendar months in a zone, for a customer with that `first` cycle. Fails if the zone is not known.
+#[doc(hidden)]
+pub fn calendar_in(name: &str, first: CycleId) -> Result<Calendar, String> {
+    if name.is_empty() || name.eq_ignore_ascii_case("UTC") {
+        return Ok(Calendar::default());
+    }
+    let listed = zone(&TimeZoneDatabase::bundled(), name, first.previous().start());
+    Calendar::new(None, Some(name), &listed.map(|zone| zone.offsets).unwrap_or_default())
 }
 
 /// A zone from an instant on; `None` where it is not known.

@@ -1,6 +1,7 @@
 //! Generates the contract's types and services from the proto files, without a protoc binary, and keeps the descriptor set
 //! that reflection, the gate and the HTTP transcoder read.
 
+mod grown_requests;
 mod services;
 
 use std::path::PathBuf;
@@ -39,10 +40,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     // The compiler's own encoding keeps our options, which a `FileDescriptorSet` drops.
     std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    std::fs::write(out.join("grown_requests.rs"), grown_requests::conversions())?;
+
+    let (mut config, mut descriptors) = (prost_build::Config::new(), compiler.file_descriptor_set());
+    descriptors.file.iter_mut().for_each(grown_requests::split);
+    let grown = grown_requests::GROWN.map(|(name, _)| name);
+    for name in grown {
+        config.type_attribute(format!(".reckoner.v1.{name}V2"), "#[non_exhaustive]");
+    }
     // Batches and blobs pass through as they came: `Bytes` shares the receive buffer instead of copying it.
-    prost_build::Config::new()
-        .bytes(["."])
-        .service_generator(services::Services::new("crate::grpc"))
-        .compile_fds(compiler.file_descriptor_set())?;
+    config.bytes(["."]).service_generator(services::Services::new("crate::grpc", &grown)).compile_fds(descriptors)?;
     Ok(())
 }

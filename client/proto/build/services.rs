@@ -9,16 +9,20 @@ use std::fmt::Write as _;
 use heck::{ToShoutySnakeCase as _, ToSnakeCase as _};
 use prost_build::{Method, Service, ServiceGenerator};
 
+const UNIMPLEMENTED: &str = r#"tonic::Status::unimplemented("this server does not have the call")"#;
+
 /// The generator. The messages are in the module above the one that it adds, `rpc`.
 pub struct Services {
     /// The path of `reckoner_client::grpc` in the crate that is built.
     grpc: &'static str,
+    /// The requests that also have a `V2` form.
+    grown: Vec<&'static str>,
     modules: String,
 }
 
 impl Services {
-    pub fn new(grpc: &'static str) -> Box<Services> {
-        Box::new(Services { grpc, modules: String::new() })
+    pub fn new(grpc: &'static str, grown: &[&'static str]) -> Box<Services> {
+        Box::new(Services { grpc, grown: grown.to_vec(), modules: String::new() })
     }
 }
 
@@ -26,10 +30,33 @@ impl ServiceGenerator for Services {
     fn generate(&mut self, service: Service, _: &mut String) {
         let (grpc, name) = (self.grpc, &service.name);
         let full_name = format!("{}.{}", service.package, service.proto_name);
-        let each = |text: fn(&str, &Method) -> String| -> String {
-            service.methods.iter().map(|method| text(&full_name, method)).collect()
-        };
-        let (constants, signatures, table) = (each(constant), each(signature), each(table_row));
+        let [mut constants, mut signatures, mut table] = <[String; 3]>::default();
+        for method in &service.methods {
+            constants += &constant(&full_name, method);
+            signatures += &signature(method, "_", &format!("std::future::ready(Err({UNIMPLEMENTED}))"));
+            if !self.grown.contains(&method.input_type.as_str()) {
+                table += &table_row(method, &method.name);
+                continue;
+            }
+
+            // The second path lets an older server reject the call instead of ignoring its new fields.
+            let grown = Method {
+                name: format!("{}_v2", method.name),
+                proto_name: format!("{}V2", method.proto_name),
+                input_type: format!("{}V2", method.input_type),
+                ..method.clone()
+            };
+            let as_released = format!(
+                "async move {{
+                    let released = request.get_ref().released().ok_or_else(|| {UNIMPLEMENTED})?;
+                    self.{}(request.map(|_| released)).await
+                }}",
+                method.name
+            );
+            constants += &constant(&full_name, &grown);
+            signatures += &signature(&grown, "request", &as_released);
+            table += &(table_row(method, &grown.name) + &table_row(&grown, &grown.name));
+        }
 
         let mut comment = String::new();
         service.comments.append_with_indent(0, &mut comment);
@@ -72,26 +99,25 @@ fn constant(service: &str, method: &Method) -> String {
     text + &format!("pub const {constant}: Call<{request}, {reply}> = Call::at(\"/{service}/{name}\");\n")
 }
 
-fn signature(_: &str, method: &Method) -> String {
+fn signature(method: &Method, argument: &str, default: &str) -> String {
     let [request, reply] = sides(method, "tonic::codegen::BoxStream");
     format!(
-        "fn {}(&self, _: tonic::Request<{request}>)
+        "fn {}(&self, {argument}: tonic::Request<{request}>)
             -> impl Future<Output = Result<tonic::Response<{reply}>, tonic::Status>> + Send {{
-            std::future::ready(Err(tonic::Status::unimplemented(\"this server does not have the call\")))
+            {default}
         }}\n",
         method.name
     )
 }
 
-fn table_row(_: &str, method: &Method) -> String {
+fn table_row(method: &Method, handler: &str) -> String {
     let (kind, decode) =
         if method.client_streaming { ("RequestStream", "request_stream") } else { ("OneRequest", "one_request") };
     let encode = if method.server_streaming { "reply_stream" } else { "one_reply" };
     format!(
         "({}.path, Method::{kind}(|server, request| {{
-            Box::pin(async move {{ Ok({encode}(server.{}({decode}(request)?).await?)) }})
+            Box::pin(async move {{ Ok({encode}(server.{handler}({decode}(request)?).await?)) }})
         }})),\n",
-        method.proto_name.to_shouty_snake_case(),
-        method.name
+        method.proto_name.to_shouty_snake_case()
     )
 }

@@ -374,6 +374,8 @@ export interface CloseReply {
   grace_until?: Instant;
   /** The number of usage series that the closed cycle has left without a charge. */
   unpriced_series: number;
+  /** A warning about an effect that you might not intend. Otherwise absent. */
+  warning?: string;
 }
 
 /** A rejection under a business rule, with a stable error code and a human-readable message. */
@@ -1298,8 +1300,8 @@ export interface CreateCustomerRequestInput {
    */
   catalogue?: string;
   /**
-   * The day on which the customer's subscriptions start, such as `2026-09-18`. Its month is the first billing
-   * cycle. For a single sign-up, it defaults to today in UTC.
+   * The day on which the customer's subscriptions start, such as `2026-09-18`. It lies in the first billing
+   * cycle. For a single sign-up, it defaults to today in the customer's time zone.
    */
   since?: string;
   /** How billing cycles are closed: `automatic` or `manual`. Defaults to `automatic`. */
@@ -1311,6 +1313,24 @@ export interface CreateCustomerRequestInput {
   grace?: string;
   /** The migration wave, which the catalogue must list. The customer gets shadow bills until the wave is live. */
   wave?: string;
+  /**
+   * The time zone, such as `Asia/Tokyo` or `+05:30`. It cannot be changed later. Defaults to the catalogue's
+   * `sign_up.zone`, or else UTC.
+   */
+  zone?: string;
+  /**
+   * The day of the month on which billing cycles start: 1 to 31, `start` for the day of `since`, or
+   * `first_charge` for the day after the trial. It cannot be changed later. Defaults to the catalogue's
+   * `sign_up.day`, or else 1.
+   */
+  day?: Quantity;
+  /**
+   * Whether the plan's fees in advance are invoiced on the day they are due, instead of after the billing cycle.
+   * Defaults to the catalogue's `sign_up.at_once`, or else false.
+   */
+  at_once?: boolean;
+  /** The first paid day after a free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. */
+  trial_until?: string;
 }
 
 /** The status of one node. */
@@ -3142,8 +3162,8 @@ export class Api {
      */
     catalogue?: string;
     /**
-     * The day on which the customer's subscriptions start, such as `2026-09-18`. Its month is the first billing
-     * cycle. For a single sign-up, it defaults to today in UTC.
+     * The day on which the customer's subscriptions start, such as `2026-09-18`. It lies in the first billing
+     * cycle. For a single sign-up, it defaults to today in the customer's time zone.
      */
     since?: string;
     /** How billing cycles are closed: `automatic` or `manual`. Defaults to `automatic`. */
@@ -3155,6 +3175,24 @@ export class Api {
     grace?: string;
     /** The migration wave, which the catalogue must list. The customer gets shadow bills until the wave is live. */
     wave?: string;
+    /**
+     * The time zone, such as `Asia/Tokyo` or `+05:30`. It cannot be changed later. Defaults to the catalogue's
+     * `sign_up.zone`, or else UTC.
+     */
+    zone?: string;
+    /**
+     * The day of the month on which billing cycles start: 1 to 31, `start` for the day of `since`, or
+     * `first_charge` for the day after the trial. It cannot be changed later. Defaults to the catalogue's
+     * `sign_up.day`, or else 1.
+     */
+    day?: Quantity;
+    /**
+     * Whether the plan's fees in advance are invoiced on the day they are due, instead of after the billing cycle.
+     * Defaults to the catalogue's `sign_up.at_once`, or else false.
+     */
+    at_once?: boolean;
+    /** The first paid day after a free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. */
+    trial_until?: string;
   }): Promise<ProfileReply> {
     return this.#call({ verb: "POST", path: path`/v1/signups`, body: options });
   }

@@ -6,7 +6,7 @@ mod services;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(["internal.proto"], ["proto"])?;
-    let services = services::Services::new("reckoner_sdk::grpc");
+    let services = services::Services::new("reckoner_sdk::grpc", &[]);
     prost_build::Config::new().bytes(["."]).service_generator(services).compile_fds(descriptors)?;
     Ok(())
 }

@@ -50,13 +50,13 @@ pub struct Calendar(Option<Arc<Rules>>);
 /// The default, for those who lend one.
 pub static UTC: Calendar = Calendar(None);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Rules {
     day: u8,
     zone: Option<String>,
-    listed: Vec<ZoneOffsetDocument>,
+    listed: Arc<[ZoneOffsetDocument]>,
     /// Never empty, oldest first. The first holds from ever on.
-    offsets: Vec<(Timestamp, i64)>,
+    offsets: Arc<[(Timestamp, i64)]>,
 }
 
 impl Calendar {
@@ -82,7 +82,20 @@ impl Calendar {
                 ));
             }
         };
-        Ok(Calendar(Some(Arc::new(Rules { day, zone: zone.map(str::to_owned), listed: listed.to_vec(), offsets }))))
+        Ok(Calendar(Some(Arc::new(Rules {
+            day,
+            zone: zone.map(str::to_owned),
+            listed: listed.into(),
+            offsets: offsets.into(),
+        }))))
+    }
+
+    /// The same zone with another billing day. Both share the zone's offsets.
+    #[doc(hidden)]
+    pub fn with_day(&self, day: u8) -> Result<Calendar, String> {
+        let in_utc = Calendar::new(Some(day), None, &[])?;
+        let rules = self.0.as_deref().filter(|rules| rules.zone.is_some());
+        Ok(rules.map_or(in_utc, |rules| Calendar(Some(Arc::new(Rules { day, ..rules.clone() })))))
     }
 
     /// Whether its cycles are the months of UTC.

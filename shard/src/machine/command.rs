@@ -7,6 +7,7 @@ use super::numbering::register::Reservations;
 use super::offboarding::request::OffboardingRequest;
 use super::takeover::request::Takeover;
 use crate::account::document::{Close, Grace};
+use crate::base::calendar::Calendar;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot, WaveName};
 use crate::base::money::Money;
@@ -178,6 +179,29 @@ pub struct Enrolment {
     pub is_start_implied: bool,
     /// From machine version 2 on.
     pub wave: Option<WaveName>,
+    /// The customers' time zone. From machine version 3 on.
+    pub zone: Calendar,
+    /// Empty, or the dates of each customer. From machine version 3 on.
+    pub dates: Vec<SignUpDates>,
+}
+
+/// The billing day and the trial of one new customer.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[doc(hidden)]
+pub struct SignUpDates {
+    /// Absent for the first of the month.
+    #[prost(uint32, optional, tag = "1")]
+    pub billing_day: Option<u32>,
+    /// The first paid day of the subscription `main`, in days since 1970.
+    #[prost(uint32, optional, tag = "2")]
+    pub trial_until: Option<u32>,
+    /// An existing customer must match only the settings that the caller has named, because defaults can change.
+    #[prost(bool, tag = "3")]
+    pub names_zone: bool,
+    #[prost(bool, tag = "4")]
+    pub names_day: bool,
+    #[prost(bool, tag = "5")]
+    pub names_at_once: bool,
 }
 
 /// One customer's stored cycle.

@@ -406,6 +406,7 @@ pub struct Catalogue {
     pub terms: Vec<PaymentTerms>,
     pub shared: Vec<super::shared_terms::SharedTerms>,
     pub waves: BTreeMap<crate::base::id::WaveName, super::document::WaveState>,
+    pub sign_up: super::sign_up::SignUpDocument,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,
     /// As the meters.

@@ -22,6 +22,7 @@ use super::order::{DEFAULT_ORDER, check_order};
 use super::pool::{FreePool, SplitBy};
 use super::rounding::RoundingRule;
 use super::selector::Pattern;
+use super::sign_up::BillingDay;
 use super::zones::{self, Zones};
 use crate::base::id::{AccountId, BadId, PriceId, SkuId, check_name};
 use crate::base::money::Quantity;
@@ -136,6 +137,9 @@ impl Compiler<'_> {
         e_invoice::check(document, &mut self.problems);
         ServiceDocument::check_all(&document.services, &self.top.key("services"), &mut self.problems);
         PaymentTerms::check_all(&document.terms, &self.top.key("terms"), &mut self.problems);
+        if let Some(Err(why)) = document.sign_up.day.as_deref().map(str::parse::<BillingDay>) {
+            self.problems.error(&self.top.key("sign_up").key("day"), why, BillingDay::HELP);
+        }
         let (mut prices, price_ids) = self.prices();
         let mut meters = self.meters()?;
         let mut skus = self.skus(&mut prices, &price_ids)?;
@@ -157,6 +161,7 @@ impl Compiler<'_> {
             terms: document.terms.clone(),
             shared: document.shared.clone(),
             waves: document.waves.clone(),
+            sign_up: document.sign_up.clone(),
             meters: Vec::new(),
             skus: Vec::new(),
             prices,

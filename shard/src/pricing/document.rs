@@ -13,6 +13,7 @@ use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
 use super::shared_terms::SharedTerms;
+use super::sign_up::SignUpDocument;
 use crate::base::id::{AccountId, CatalogueName, Currency, WaveName};
 use crate::base::party::{IssuerDocument, ServiceDocument};
 use crate::base::payment_terms::PaymentTerms;
@@ -100,6 +101,9 @@ pub struct CatalogueDocument {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, WaveState>"))]
     pub waves: BTreeMap<WaveName, WaveState>,
+    /// The defaults for sign-ups and imports. Those of the newest catalogue version apply.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sign_up: SignUpDocument,
 }
 
 /// Whether the customers of a migration wave get real bills.

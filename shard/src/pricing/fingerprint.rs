@@ -22,6 +22,7 @@ impl Fingerprint {
             effective: _,
             source: _,
             waves: _,
+            sign_up: _,
             skus,
             prices,
             services,

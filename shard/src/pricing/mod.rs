@@ -38,6 +38,7 @@ pub mod rounding;
 pub mod selector;
 pub(crate) mod sellers;
 pub mod shared_terms;
+pub mod sign_up;
 pub mod spread;
 mod successor;
 pub mod waves;

@@ -9,7 +9,7 @@ use reckoner_files::documents::{expand, load};
 use reckoner_files::standard::{self, IMPORT_ROWS_MAX};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateCustomerRequest, ImportCustomersRequest};
+use reckoner_sdk::proto::{CreateCustomerRequestV2, ImportCustomersRequest, ImportCustomersRequestV2};
 use reckoner_sdk::wire::profiles::IMPORT_BYTES_MAX;
 use reckoner_shard::account::document::Grace;
 use reckoner_shard::base::id::CatalogueName;
@@ -30,7 +30,8 @@ const REFUSED_MAX: usize = 10_000;
 #[command(mut_arg("zone", |zone| zone.hide(true)))]
 pub struct CustomerImportArguments {
     /// CSV, .xlsx, Parquet or JSON Lines file with the field `customer`, and optionally `since`, `plan`, `seats`,
-    /// `contract`, `catalogue`, `wave` and the fields of a profile. Pass `-` to read standard input
+    /// `contract`, `catalogue`, `wave`, `zone`, `day`, `at_once`, `trial_until` and the fields of a profile. Pass `-`
+    /// to read standard input
     pub file: PathBuf,
     /// Default catalogue for imported customers whose row does not name a catalogue
     #[arg(long, value_name = "NAME")]
@@ -101,8 +102,7 @@ pub(super) async fn import(
 
     if arguments.read.table.zone.is_some() {
         return Err(Error::invalid(
-            "imported customers are billed in UTC, and --zone cannot change that; remove --zone, or create a customer \
-             with its own time zone from a Hierarchy document with `cycles.zone`",
+            "--zone does not set the time zone of imported customers; use a column `zone`, or --set zone=ZONE",
         ));
     }
 
@@ -111,7 +111,7 @@ pub(super) async fn import(
     let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));
     let total = total.map_err(|error| input.failed(&error))?;
     let mut notes = input.notes.clone();
-    let mut lines = customer_rows::customers(&input, &arguments.read, &mut notes)?.peekable();
+    let mut lines = customer_rows::customers_v2(&input, &arguments.read, &mut notes)?.peekable();
     notes.iter().for_each(|note| out.warn(note));
     let (client, mut report) = (globals.connect().await?, ImportReport::default());
     let bar = out.progress(total, "rows");
@@ -119,7 +119,7 @@ pub(super) async fn import(
     while lines.peek().is_some() && sent.is_ok() {
         let some = next_lines(&mut lines);
         bar.inc(some.len() as u64);
-        sent = send(&client, terms.clone(), some, &mut report).await;
+        sent = send(&client, terms.clone().into(), some, &mut report).await;
         if report.refused.len() >= REFUSED_MAX && lines.peek().is_some() {
             sent = Err(input
                 .failed(&format!("{} rows were rejected, so the remaining rows were not sent", report.refused.len())));
@@ -138,7 +138,7 @@ pub(super) async fn import(
 }
 
 /// The lines for one request. It stops at half the size limit, which leaves room for the last row.
-fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequest>>) -> Vec<Line<CreateCustomerRequest>> {
+fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequestV2>>) -> Vec<Line<CreateCustomerRequestV2>> {
     let (mut some, mut bytes) = (Vec::new(), 0);
     while some.len() < IMPORT_ROWS_MAX
         && bytes < IMPORT_BYTES_MAX / 2
@@ -152,8 +152,8 @@ fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequest>>) -> 
 
 async fn send(
     client: &Client,
-    mut request: ImportCustomersRequest,
-    lines: Vec<Line<CreateCustomerRequest>>,
+    mut request: ImportCustomersRequestV2,
+    lines: Vec<Line<CreateCustomerRequestV2>>,
     report: &mut ImportReport,
 ) -> Result<(), Error> {
     let mut numbers = Vec::new();
@@ -170,7 +170,7 @@ async fn send(
         }
     }
 
-    for (line, own) in numbers.into_iter().zip(client.import_customers(request).await?.customers) {
+    for (line, own) in numbers.into_iter().zip(client.import_customers_v2(request).await?.customers) {
         match own.refusal {
             Some(why) => {
                 report.refused.push(RefusedRow { line, customer: own.customer, reason: why.reason, detail: why.detail })

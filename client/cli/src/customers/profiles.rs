@@ -3,7 +3,8 @@
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    CreateCustomerRequest, CustomerProfile, ProfileReply, ShowProfileRequest, UpdateProfileRequest,
+    CreateCustomerRequest, CreateCustomerRequestV2, CustomerProfile, ProfileReply, ShowProfileRequest,
+    UpdateProfileRequest,
 };
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use reckoner_shard::account::document::Grace;
@@ -83,9 +84,23 @@ pub struct CreateArguments {
     /// Catalogue that prices the customer's usage. Defaults to the only catalogue, or to the only one with the plan
     #[arg(long, value_name = "NAME")]
     catalogue: Option<String>,
-    /// Start date, such as 2026-09-18. Defaults to today in UTC
+    /// Start date, such as 2026-09-18. Defaults to today in the customer's time zone
     #[arg(long, value_name = "DAY")]
     since: Option<String>,
+    /// Time zone, such as Asia/Tokyo or +05:30. Defaults to the catalogue's `sign_up.zone`, or else UTC
+    #[arg(long, allow_hyphen_values = true)]
+    zone: Option<String>,
+    /// Day of the month on which billing cycles start: 1 to 31, `start` for the start date, or `first_charge` for the
+    /// day after the trial. Defaults to the catalogue's `sign_up.day`, or else 1
+    #[arg(long)]
+    day: Option<String>,
+    /// Invoice the plan's fees in advance on the day they are due. Defaults to the catalogue's `sign_up.at_once`
+    #[arg(long, value_name = "BOOL", requires = "plan")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    at_once: Option<bool>,
+    /// First paid day after a free trial. Overrides the plan's `trial_days`
+    #[arg(long, value_name = "DAY", requires = "plan")]
+    trial_until: Option<String>,
     /// Whether billing cycles close automatically after the grace period, or manually with 'cycles close'
     #[arg(long, value_parser = ["automatic", "manual"], default_value = "automatic")]
     close: String,
@@ -101,7 +116,7 @@ fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
 
 pub async fn run(command: ProfileCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let reply = match command {
-        ProfileCommand::Create(arguments) => globals.connect().await?.create_customer(sign_up(*arguments)).await?,
+        ProfileCommand::Create(arguments) => globals.connect().await?.create_customer_v2(sign_up(*arguments)).await?,
         ProfileCommand::Update(arguments) => globals.connect().await?.update_profile(change(arguments)).await?,
         ProfileCommand::Show { customer } => return show(&customer, globals, out).await,
         ProfileCommand::List { search, accounts } => return accounts::list(&accounts, search, globals, out).await,
@@ -124,9 +139,9 @@ fn change(arguments: ProfileArguments) -> UpdateProfileRequest {
     UpdateProfileRequest { customer, name, email, address, country, tax_id, language, metadata }
 }
 
-fn sign_up(arguments: CreateArguments) -> CreateCustomerRequest {
+fn sign_up(arguments: CreateArguments) -> CreateCustomerRequestV2 {
     let profile = change(arguments.profile);
-    CreateCustomerRequest {
+    let mut request = CreateCustomerRequestV2::from(CreateCustomerRequest {
         customer: profile.customer,
         name: profile.name.unwrap_or_default(),
         email: profile.email.unwrap_or_default(),
@@ -143,7 +158,11 @@ fn sign_up(arguments: CreateArguments) -> CreateCustomerRequest {
         since: arguments.since.unwrap_or_default(),
         close: arguments.close,
         grace: arguments.grace.to_string(),
-    }
+    });
+    [request.zone, request.day, request.trial_until] =
+        [arguments.zone, arguments.day, arguments.trial_until].map(Option::unwrap_or_default);
+    request.at_once = arguments.at_once;
+    request
 }
 
 /// Adds the profile to the output of `accounts show`. An account that is not a customer has none.

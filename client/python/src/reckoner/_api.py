@@ -242,6 +242,7 @@ class CloseReply:
     bills: list[BillSummary]
     grace_until: datetime | None = None
     unpriced_series: int
+    warning: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1858,10 +1859,10 @@ class Api:
         unless they set their own. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/catalogues/{name}/price-changes", {"name": name}, {}, {"sku": sku, "from": from_, "rate": rate, "tiers": tiers, "dry_run": dry_run, "job": job}))
 
-    def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, wave: str | None = None) -> ProfileReply:
+    def profiles_create(self, *, customer: str | None = None, name: str | None = None, email: str | None = None, address: list[str] | None = None, country: str | None = None, tax_id: str | None = None, language: str | None = None, metadata: Any | None = None, plan: str | None = None, seats: Decimal | None = None, contract: str | None = None, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, wave: str | None = None, zone: str | None = None, day: Decimal | None = None, at_once: bool | None = None, trial_until: str | None = None) -> ProfileReply:
         """Creates a customer with its profile and plan, atomically. Repeating the request changes nothing, also on a
         later day. The request is rejected if the customer exists with other details. Roles: billing."""
-        return decode(ProfileReply, self._call("POST", "/v1/signups", {}, {}, {"customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata, "plan": plan, "seats": seats, "contract": contract, "catalogue": catalogue, "since": since, "close": close, "grace": grace, "wave": wave}))
+        return decode(ProfileReply, self._call("POST", "/v1/signups", {}, {}, {"customer": customer, "name": name, "email": email, "address": address, "country": country, "tax_id": tax_id, "language": language, "metadata": metadata, "plan": plan, "seats": seats, "contract": contract, "catalogue": catalogue, "since": since, "close": close, "grace": grace, "wave": wave, "zone": zone, "day": day, "at_once": at_once, "trial_until": trial_until}))
 
     def profiles_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
         """Creates up to 10,000 customers with their profiles and plans. The response has a result for each row.

@@ -41,6 +41,11 @@ pub fn change_in(request: proto::UpdateProfileRequest) -> Result<ProfileChange, 
 
 /// The profile fields that a sign-up sets.
 pub fn sign_up_fields(row: &proto::CreateCustomerRequest) -> Result<ProfileChange, Refusal> {
+    sign_up_fields_v2(&row.clone().into())
+}
+
+#[doc(hidden)]
+pub fn sign_up_fields_v2(row: &proto::CreateCustomerRequestV2) -> Result<ProfileChange, Refusal> {
     let texts = [&row.name, &row.email, &row.country, &row.tax_id, &row.language];
     let [name, email, country, tax_id, language] = texts.map(|text| (!text.is_empty()).then(|| text.clone()));
     let address = row.address.iter().filter(|line| !line.is_empty()).cloned().collect();

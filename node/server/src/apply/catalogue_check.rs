@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_files::zones::calendar_in;
 use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::{PathPart, Problem};
@@ -31,7 +32,10 @@ pub(super) async fn check(
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {
         let catalogue = Catalogue::compile(&copy)?;
-        let problems = shared::check::check_catalogue(&catalogue);
+        let mut problems = shared::check::check_catalogue(&catalogue);
+        if let Some(Err(why)) = catalogue.sign_up.zone.as_deref().map(|zone| calendar_in(zone, effective)) {
+            problems.push(unknown("sign_up", why, "set `zone` to a name such as Europe/Berlin, or to +05:30"));
+        }
         if problems.iter().any(Problem::is_error) {
             return Err(problems);
         }

@@ -32,8 +32,11 @@ const FIELDS: &[(&str, &str)] = &[
 ];
 
 /// The same for machine version 3.
-const THIRD_FIELDS: &[(&str, &str)] =
-    &[(r#""keep_included":true"#, "keep_included"), (r#""invoiced":[{"#, "grants.invoiced")];
+const THIRD_FIELDS: &[(&str, &str)] = &[
+    (r#""keep_included":true"#, "keep_included"),
+    (r#""invoiced":[{"#, "grants.invoiced"),
+    (r#""sign_up":{"#, "sign_up"),
+];
 
 /// Checks the canonical JSON of some documents.
 ///

@@ -34,7 +34,9 @@ pub async fn layer(State(gate): State<Arc<Gate>>, request: Request, next: Next) 
     let Some(peer) = request.extensions().get::<Peer>().cloned() else {
         return Status::internal("the connection has no peer information").into_http();
     };
-    let Some(call) = CALLS.iter().find(|call| call.path == path) else {
+    // A call whose request has gained fields also has a path with this suffix.
+    let declared = path.strip_suffix("V2").unwrap_or(path);
+    let Some(call) = CALLS.iter().find(|call| call.path == declared) else {
         if peer.proof == Proof::Node || OPEN.iter().any(|service| path.starts_with(service)) {
             return next.run(request).await;
         }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::root_row::{ContractVersion, RootRow, governing};
-use super::timing_warnings::{early_coupon, first_paid_cycle, other_months};
+use super::timing_warnings::{early_coupon, first_paid_cycle, other_months, still_cancelled};
 use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
@@ -75,6 +75,9 @@ impl View {
         let [before, after] =
             [before.as_ref(), Some(&*amendment.contract)].map(|own| course(own, id, &catalogue, &row).1);
         amendment.warnings.extend(other_months(&before, &after, (&catalogue, &row.hierarchy.calendar)));
+        if matches!(request, SubscriptionRequest::Change(_, ChangeDocument { status: None, .. })) {
+            amendment.warnings.extend(still_cancelled(&amendment.contract, id, &after));
+        }
         Ok(Amendment { effective: first_difference(&before, &after), ..amendment })
     }
 

@@ -1,4 +1,4 @@
-//! Customers that come as rows: each becomes a plain customer, and has a verdict of its own.
+//! Customers that come as rows: each has a verdict of its own, and becomes a plain customer if it can.
 
 use std::sync::Arc;
 
@@ -6,13 +6,14 @@ use super::amendment::check_offered;
 use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room};
 use super::root_row::AutomaticBills;
 use super::roots::Root;
+use super::sign_up_start::Start;
 use super::versions::check_balances;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::profile::{CustomerProfile, ProfileChange};
 use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::time::DAY;
 use crate::base::work::Work;
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
@@ -23,6 +24,13 @@ use crate::machine::plain::plain_root::{PlainRoot, Profile};
 use crate::machine::state::{State, newest};
 use crate::placement::slot_of;
 use crate::usage::series::NONE;
+
+pub use super::sign_up_start::MAIN_SUBSCRIPTION;
+pub use super::timing_warnings::sign_up_warning;
+
+#[doc(hidden)]
+pub const NEEDS_UPGRADE: &str = "a sign-up with `zone`, `day`, `at_once` or `trial_until` needs every node to run this \
+                                 release; finish the upgrade and try again";
 
 /// Customers of one entry: some 30 milliseconds, behind which usage waits.
 pub const ENROLLED_MAX: usize = 10_000;
@@ -39,21 +47,16 @@ impl State {
         if enrolment.is_start_implied || !enrolment.profiles.is_empty() {
             self.check_has_profiles()?;
         }
+        if self.machine < THIRD_MACHINE && !(enrolment.zone.is_default() && enrolment.dates.is_empty()) {
+            return Err(Refusal::new(Reason::ResourceExhausted, NEEDS_UPGRADE));
+        }
         let (profile, automatic) = self.profile_of(enrolment)?;
-        let (first, mut same, mut refused) = (enrolment.first, Vec::new(), Vec::new());
-        let days = (first.end().0 - first.start().0) / DAY;
+        let (mut same, mut refused) = (Vec::new(), Vec::new());
         for (at, (name, day)) in (0..).zip(&enrolment.customers) {
-            let is_new = match (1..=days).contains(&i64::from(*day)) {
-                true => {
-                    let (new, fields) =
-                        (new_customer(name, &profile, enrolment, *day), enrolment.profiles.get(at as usize));
-                    self.enrol_one(new, fields, enrolment.is_start_implied, automatic, generation)
-                }
-                false => Err(Refusal::new(
-                    Reason::InvalidValue,
-                    format!("the month {first} has no day {day}; check the date"),
-                )),
-            };
+            let is_new = Start::of(enrolment, at as usize).and_then(|start| {
+                let new = new_customer(name, &profile, enrolment, if start.is_plain() { *day } else { 1 });
+                self.enrol_one(new, enrolment.profiles.get(at as usize), &start, automatic, generation)
+            });
             match is_new {
                 Ok(true) => (),
                 Ok(false) => same.push(at),
@@ -101,7 +104,7 @@ impl State {
         &mut self,
         mut new: PlainRoot,
         fields: Option<&ProfileChange>,
-        is_start_implied: bool,
+        start: &Start,
         automatic: AutomaticBills,
         generation: u32,
     ) -> Result<bool, Refusal> {
@@ -113,11 +116,10 @@ impl State {
             let is_member = live.data.series.member_of(&live.series_index, name.as_str()).is_some();
             if let Some(number) = is_member.then(|| live.data.roots.number_of(&name)).flatten() {
                 let known = &live.data.roots[number];
-                if is_start_implied {
+                if start.is_implied {
                     check_not_ending(known)?;
-                    (new.first, new.day) = (known.first(), start_day(known).unwrap_or(1));
                 }
-                check_same(known, &new, self.machine)?;
+                check_same(known, new, start, self.machine)?;
                 let check =
                     |fields| check_same_profile(&name, &live.data.customer_profiles.get(number).current, fields);
                 return fields.map_or(Ok(()), check).map(|()| false);
@@ -133,6 +135,7 @@ impl State {
             check_root_room(live)?;
             check_member_room(live, live.data.roots.len() as u32, &new.hierarchy())?;
         }
+        start.check_trial()?;
 
         // Nothing is refused from here on.
         let live = self.slot_mut(slot, generation)?;
@@ -144,6 +147,10 @@ impl State {
         // Bills outside a close are nothing that plain customers have.
         if automatic != AutomaticBills::default() {
             Arc::make_mut(&mut live.row_mut(number).contracts)[0].automatic = automatic;
+        }
+        if !start.is_plain() {
+            start.write_to(live.row_mut(number));
+            live.opens[number as usize] = live.data.roots[number].open_ordinal();
         }
         if let Some(profile) = profile {
             self.put_profile(slot, number, profile);
@@ -201,14 +208,25 @@ fn check_same_profile(name: &AccountId, known: &CustomerProfile, fields: &Profil
 }
 
 /// A customer that is there is the same one where all that the row says is so, with its first contract.
-fn check_same(known: &Root, new: &PlainRoot, machine: u32) -> Result<(), Refusal> {
-    let (row, contract) = (known.row(), new.contract());
+fn check_same(known: &Root, mut new: PlainRoot, start: &Start, machine: u32) -> Result<(), Refusal> {
+    let row = known.row();
+    let has_contract = if machine >= THIRD_MACHINE {
+        (new.first, new.day) = (start.first_cycle(&row), 1);
+        start.has_contract(&row, new.contract().as_ref())
+    } else {
+        if start.is_implied {
+            (new.first, new.day) = (known.first(), start_day(known).unwrap_or(1));
+        }
+        row.contracts.first().map(|version| version.hash) == new.contract().map(|version| version.hash)
+    };
     let (hierarchy, profile) = (&row.hierarchy, &new.profile);
     let difference = if hierarchy.catalogue != profile.catalogue {
         format!("catalogue '{}'", hierarchy.catalogue)
+    } else if !start.has_calendar(&hierarchy.calendar) {
+        format!("billing day {} in {}", hierarchy.calendar.day(), hierarchy.calendar.zone().unwrap_or("UTC"))
     } else if hierarchy.first != new.first {
         format!("the first cycle {}", hierarchy.first)
-    } else if row.contracts.first().map(|own| own.hash) != contract.map(|own| own.hash) {
+    } else if !has_contract {
         "a different contract or start date".to_owned()
     } else if (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
         "a different close mode or grace period".to_owned()

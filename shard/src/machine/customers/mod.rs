@@ -14,6 +14,7 @@ pub mod profiles;
 pub(super) mod root_row;
 pub mod roots;
 mod shared_terms;
+mod sign_up_start;
 mod timing_warnings;
 mod unbilled_terms;
 mod versions;

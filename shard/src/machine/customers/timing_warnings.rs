@@ -1,4 +1,5 @@
-//! Warns of coupons and plans whose months do not line up with the customer's billing cycles.
+//! Warns of coupons and plans whose months do not line up with the customer's billing cycles, and of changes
+//! that a cancellation cuts short.
 
 use crate::base::calendar::Calendar;
 use crate::base::problem::{Problem, Severity};
@@ -58,7 +59,24 @@ pub(super) fn other_months(
             "the tiers and fixed discounts of plan {} restart with each billing cycle, not when the plan renews",
             phase.plan.name
         ),
-        "to align them, create the customer with `cycles.day` set to the plan's renewal day",
+        "to align them, sign customers up with `day` set to `first_charge`, or set `cycles.day` to the renewal day",
+    ))
+}
+
+/// The same for the `phases` of a sign-up's plan.
+#[doc(hidden)]
+pub fn sign_up_warning(phases: &[Phase<'_>], catalogue: &Catalogue, calendar: &Calendar) -> Option<String> {
+    other_months(&[], phases, (catalogue, calendar)).map(|problem| problem.to_string())
+}
+
+/// A new plan or number of seats does not withdraw a cancellation.
+pub(super) fn still_cancelled(contract: &Contract, id: &str, phases: &[Phase<'_>]) -> Option<Problem> {
+    let (_, plan) = contract.plans().find(|(subscription, _)| subscription.id.as_str() == id)?;
+    let is_cancelled = plan.changes.iter().rev().find_map(|change| change.cancels)?;
+    let end = phases.last()?.span.to.filter(|_| is_cancelled)?;
+    Some(warning(
+        format!("subscription {id} is cancelled, and still ends on {}", end.date()),
+        "to keep it running, reinstate it before that day",
     ))
 }
 

@@ -183,12 +183,12 @@ fn each_record_from_wire(meter: &wire_state::Meter) -> Result<Option<EachRecord>
     Ok(Some(EachRecord { minimum, step, sizes }))
 }
 
-fn calendar_to_wire(calendar: &Calendar) -> Vec<u8> {
+pub(super) fn calendar_to_wire(calendar: &Calendar) -> Vec<u8> {
     let json = || serde_json::to_vec(&(calendar.day(), calendar.zone(), calendar.listed())).expect("these serialize");
     if calendar.is_default() { Vec::new() } else { json() }
 }
 
-fn calendar_from_wire(json: &[u8]) -> Result<Calendar, String> {
+pub(super) fn calendar_from_wire(json: &[u8]) -> Result<Calendar, String> {
     if json.is_empty() {
         return Ok(Calendar::default());
     }

@@ -145,6 +145,12 @@ pub struct Enrol {
     pub profiles: Vec<crate::base::profile::ProfileChange>,
     #[prost(bool, tag = "46")]
     pub is_start_implied: bool,
+    /// A calendar as a snapshot has it. Empty for UTC.
+    #[prost(bytes = "vec", tag = "47")]
+    pub zone: Vec<u8>,
+    /// Empty, or one for each name.
+    #[prost(message, repeated, tag = "48")]
+    pub dates: Vec<crate::machine::command::SignUpDates>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
 
-use super::snapshot_rows::{documents_from_wire, documents_to_wire};
+use super::snapshot_rows::{calendar_from_wire, calendar_to_wire, documents_from_wire, documents_to_wire};
 pub use super::wire::{BilledPlain, CutPlain, Enrol, Profile};
 pub use super::wire_plain_rows::{PlainCut, PlainExtras, PlainRoots, SharedTerms};
 use super::wire_values::{
@@ -62,7 +62,8 @@ impl Enrol {
         let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0, wave };
         let (names, days) = customers.iter().map(|(name, day)| (name.to_string(), *day)).unzip();
         let (profiles, is_start_implied) = (enrolment.profiles.clone(), enrolment.is_start_implied);
-        Enrol { profile, first: first.ordinal(), names, days, profiles, is_start_implied }
+        let (zone, dates) = (calendar_to_wire(&enrolment.zone), enrolment.dates.clone());
+        Enrol { profile, first: first.ordinal(), names, days, profiles, is_start_implied, zone, dates }
     }
 
     pub(in crate::machine) fn command(self) -> Result<Command, String> {
@@ -82,6 +83,8 @@ impl Enrol {
             profiles: self.profiles,
             is_start_implied: self.is_start_implied,
             wave,
+            zone: calendar_from_wire(&self.zone)?,
+            dates: self.dates,
         }))
     }
 }

@@ -325,6 +325,11 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
             close: draw.of(&[Close::Manual, Close::Automatic]),
             contract: draw.of(&[None, Some(standard("", "").into_bytes()), Some(b"{".to_vec())].each_ref()).clone(),
             customers: (0..3).map(|_| (account(&draw.name()), draw.of(&[0, 1, 1, 18, 31, u8::MAX]))).collect(),
+            dates: Vec::from_iter(draw.one_in(3).then(|| SignUpDates {
+                billing_day: draw.of(&[None, Some(0), Some(20), Some(31), Some(u32::MAX)]),
+                trial_until: draw.of(&[None, Some(0), Some(21_000), Some(u32::MAX)]),
+                ..SignUpDates::default()
+            })),
             ..enrolment(&[], None)
         }),
         21 if draw.one_in(2) => Command::Compact { slot: slot_of(&draw.name()), cycle },

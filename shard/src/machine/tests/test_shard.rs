@@ -115,6 +115,8 @@ pub fn enrolment(customers: &[(&str, u8)], contract: Option<&str>) -> Enrolment 
         customers: customers.iter().map(|(name, day)| (account(name), *day)).collect(),
         profiles: Vec::new(),
         is_start_implied: false,
+        zone: Default::default(),
+        dates: Vec::new(),
         wave: None,
     }
 }

@@ -9,19 +9,21 @@ use futures::future::try_join_all;
 use prost::Message as _;
 use reckoner_files::standard::IMPORT_ROWS_MAX;
 use reckoner_sdk::proto::{
-    CreateCustomerRequest, CustomerRow, ImportCustomersRequest, ImportRequest, SignUpReply, SignUpVerdict,
+    CreateCustomerRequest, CreateCustomerRequestV2, CustomerRow, ImportCustomersRequest, ImportCustomersRequestV2,
+    ImportRequest, SignUpReply, SignUpVerdict,
 };
-use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
+use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields_v2};
 use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::base::formats::SECOND_MACHINE;
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment};
-use reckoner_shard::machine::enrolment::ENROLMENTS_MAX;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment, SignUpDates};
+use reckoner_shard::machine::enrolment::{ENROLMENTS_MAX, NEEDS_UPGRADE};
 use reckoner_shard::placement::slot_of;
 
+use super::import_dates::{DateReader, RowDates};
 use super::import_terms::{Terms, TermsTable};
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::{ApiError, refusal_out};
@@ -33,9 +35,6 @@ use crate::routing::shard_client;
 /// Bytes of the standard contracts of one call.
 const CONTRACTS_BYTES_MAX: usize = 1 << 20;
 
-/// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
-const AHEAD_MAX_NS: i64 = 366 * DAY;
-
 /// Whether a customer was created, or why its row is refused.
 type Verdict = Result<bool, Refusal>;
 
@@ -44,18 +43,24 @@ struct NewCustomer {
     /// Its position in the request.
     at: usize,
     name: AccountId,
-    day: u8,
+    start: RowDates,
     fields: ProfileChange,
 }
 
-/// Customers of one shard, by the position of their terms and by their first cycle.
-type Groups = BTreeMap<(usize, CycleId), Vec<NewCustomer>>;
+/// Customers of one shard, by the position of their terms and by their first cycle and time zone.
+type Groups = BTreeMap<(usize, CycleId, Option<String>), Vec<NewCustomer>>;
 
-/// Signs one customer up, and returns whether it is new.
-pub async fn one(context: &Arc<Context>, caller: &Caller, row: CreateCustomerRequest) -> Result<bool, ApiError> {
-    let (is_start_implied, since) = (row.since.is_empty(), caller::now(context).date().to_string());
-    let request = ImportCustomersRequest { since, rows: vec![row], ..ImportCustomersRequest::default() };
-    Ok(create(context, caller, &request, is_start_implied).await?.remove(0)?)
+/// Signs one customer up. Returns whether it is new, and any warnings.
+pub async fn one(
+    context: &Arc<Context>,
+    caller: &Caller,
+    row: CreateCustomerRequestV2,
+) -> Result<(bool, Vec<String>), ApiError> {
+    let mut request = ImportCustomersRequestV2::default();
+    request.rows.push(row);
+    let (mut verdicts, warnings) = create(context, caller, &request, true).await?;
+    let is_new = verdicts.remove(0)?;
+    Ok((is_new, if is_new { warnings } else { Vec::new() }))
 }
 
 /// Imports rows without profiles or plans.
@@ -68,17 +73,21 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
         catalogue,
         ..CreateCustomerRequest::default()
     });
-    many(context, caller, ImportCustomersRequest { catalogue, since, close, grace, contracts, rows: rows.collect() })
-        .await
+    many(
+        context,
+        caller,
+        ImportCustomersRequest { catalogue, since, close, grace, contracts, rows: rows.collect() }.into(),
+    )
+    .await
 }
 
 /// Creates the customer of each row. A row that is refused holds no other up.
 pub async fn many(
     context: &Arc<Context>,
     caller: &Caller,
-    request: ImportCustomersRequest,
+    request: ImportCustomersRequestV2,
 ) -> Result<SignUpReply, ApiError> {
-    let verdicts = create(context, caller, &request, false).await?;
+    let (verdicts, _) = create(context, caller, &request, false).await?;
     let refused = verdicts.iter().filter(|verdict| verdict.is_err()).count() as u32;
     let customers = (1..).zip(request.rows).zip(verdicts).map(|((line, row), verdict)| {
         let word = verdict.as_ref().map_or("refused", |is_new| if *is_new { "created" } else { "same" });
@@ -91,22 +100,26 @@ pub async fn many(
 async fn create(
     context: &Arc<Context>,
     caller: &Caller,
-    request: &ImportCustomersRequest,
-    is_start_implied: bool,
-) -> Result<Vec<Verdict>, ApiError> {
+    request: &ImportCustomersRequestV2,
+    is_single: bool,
+) -> Result<(Vec<Verdict>, Vec<String>), ApiError> {
     admit(context, caller, request)?;
     let (mut table, map) = (TermsTable::new(context, &request.contracts).await?, shard_client::map(context)?);
-    let latest = Timestamp(caller::now(context).0.saturating_add(AHEAD_MAX_NS));
+    let (mut dates, mut warnings) = (DateReader::new(caller::now(context), is_single), Vec::new());
 
     // Rows are sorted by shard, and each of their terms is checked once.
     let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
     let mut shards: BTreeMap<ShardId, Groups> = BTreeMap::new();
     for (at, row) in request.rows.iter().enumerate() {
         let checked = async {
-            let ((name, first, day), fields) = (customer_of(caller, row, request, latest)?, sign_up_fields(row)?);
-            let terms =
-                table.position_of(terms_of(row, request)?, first, CustomerProfile::default().changed(&fields)?).await?;
-            Ok(((terms, first), NewCustomer { at, name, day, fields }))
+            let name = AccountId::new(&row.customer).map_err(|error| invalid(format!("customer: {error}")))?;
+            caller.check_customer(&row.customer)?;
+            let (fields, terms) = (sign_up_fields_v2(row)?, terms_of(row, request)?);
+            let (profile, catalogue) = (CustomerProfile::default().changed(&fields)?, table.catalogue(terms).await?);
+            let mut start = dates.read(row, or(&row.since, &request.since), &catalogue)?;
+            warnings.extend(start.warning.take());
+            let terms = table.position_of(terms, catalogue, start.first, profile).await?;
+            Ok(((terms, start.first, start.zone.zone().map(str::to_owned)), NewCustomer { at, name, start, fields }))
         };
         match checked.await {
             Ok((group, customer)) => {
@@ -117,6 +130,14 @@ async fn create(
             Err(error) => return Err(error),
         }
     }
+
+    // This is no error to retry on another node, because an older one would ignore the fields.
+    if shards.values().flat_map(Groups::values).any(|rows| has_dates(rows))
+        && !cluster_supports(context, THIRD_MACHINE).await
+    {
+        return Err(ApiError::invalid(NEEDS_UPGRADE));
+    }
+    let is_start_implied = is_single && request.rows[0].since.is_empty();
     let has_waves = table.enrolments.iter().any(|own| own.wave.is_some());
     if is_start_implied || has_waves || shards.values().flat_map(Groups::values).any(|rows| has_profiles(rows)) {
         check_upgraded(context).await?;
@@ -127,7 +148,11 @@ async fn create(
     for (at, verdict) in try_join_all(enrolled).await?.into_iter().flatten() {
         verdicts[at] = verdict.map_err(|own| Refusal::new(own.reason, caller.hide_others(&own.detail)));
     }
-    Ok(verdicts)
+    Ok((verdicts, warnings))
+}
+
+fn has_dates(rows: &[NewCustomer]) -> bool {
+    rows.iter().any(|row| row.start.dates != SignUpDates::default())
 }
 
 fn has_profiles(rows: &[NewCustomer]) -> bool {
@@ -154,7 +179,7 @@ pub fn check_kind(caller: &Caller, kind: &str) -> Result<(), ApiError> {
 }
 
 /// What concerns the call as a whole: its size, the caller's grant, the room on disks and in memory.
-fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -> Result<(), ApiError> {
+fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequestV2) -> Result<(), ApiError> {
     let bytes: usize = request.contracts.iter().map(String::len).sum();
     if request.rows.len() > IMPORT_ROWS_MAX || bytes > CONTRACTS_BYTES_MAX {
         let detail = format!(
@@ -163,7 +188,7 @@ fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -
         );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
-    if request.rows.iter().map(CreateCustomerRequest::encoded_len).sum::<usize>() > IMPORT_BYTES_MAX {
+    if request.rows.iter().map(CreateCustomerRequestV2::encoded_len).sum::<usize>() > IMPORT_BYTES_MAX {
         let detail = format!("the rows exceed the limit of {IMPORT_BYTES_MAX} bytes; split them into several requests");
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
@@ -180,10 +205,18 @@ fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -
     Ok(context.disks.admit(|| context.voters())?)
 }
 
-fn terms_of<'r>(row: &'r CreateCustomerRequest, request: &'r ImportCustomersRequest) -> Result<Terms<'r>, Refusal> {
+fn terms_of<'r>(row: &'r CreateCustomerRequestV2, request: &'r ImportCustomersRequestV2) -> Result<Terms<'r>, Refusal> {
     let cycles = cycles_of(or(&row.close, &request.close), or(&row.grace, &request.grace))?;
     let catalogue = or(&row.catalogue, &request.catalogue);
-    Ok(Terms { catalogue, contract: &row.contract, plan: &row.plan, seats: &row.seats, wave: row.wave.trim(), cycles })
+    Ok(Terms {
+        catalogue,
+        contract: &row.contract,
+        plan: &row.plan,
+        seats: &row.seats,
+        at_once: row.at_once,
+        wave: row.wave.trim(),
+        cycles,
+    })
 }
 
 fn cycles_of(close: &str, grace: &str) -> Result<(Close, Grace), Refusal> {
@@ -200,33 +233,6 @@ fn cycles_of(close: &str, grace: &str) -> Result<(Close, Grace), Refusal> {
     Ok((close, grace.map_err(|error| invalid(format!("{error:.200}")))?))
 }
 
-/// Name, first cycle and first day of a row's customer.
-fn customer_of(
-    caller: &Caller,
-    row: &CreateCustomerRequest,
-    request: &ImportCustomersRequest,
-    latest: Timestamp,
-) -> Result<(AccountId, CycleId, u8), Refusal> {
-    let name = AccountId::new(&row.customer).map_err(|error| invalid(format!("customer: {error}")))?;
-    caller.check_customer(&row.customer)?;
-    let text = or(&row.since, &request.since);
-    if text.is_empty() {
-        return Err(invalid("the row has no start date; set `since` in the row or for the whole import".to_owned()));
-    }
-    let since = text.parse().ok().filter(|since: &Timestamp| since.0 % DAY == 0 && since.check_range("since").is_ok());
-    let since = since.ok_or_else(|| {
-        invalid(format!(
-            "'{text:.40}' is not a valid value for `since`; use the customer's start date, such as 2026-09-18"
-        ))
-    })?;
-    if since > latest {
-        return Err(invalid(format!(
-            "the start date {text} (`since`) is more than a year in the future; check the year"
-        )));
-    }
-    Ok((name, since.cycle(), ((since.0 - since.cycle().start().0) / DAY + 1) as u8))
-}
-
 /// Enrols the customers of one shard; the verdicts of those that were not created.
 async fn enrol(
     context: &Arc<Context>,
@@ -237,14 +243,16 @@ async fn enrol(
     let (groups, mut verdicts) = (Vec::from_iter(groups), Vec::new());
     for part in groups.chunks(ENROLMENTS_MAX) {
         let mut commands = Vec::new();
-        for ((terms, first), rows) in part {
-            let customers = rows.iter().map(|row| (row.name.clone(), row.day)).collect();
+        for ((terms, first, _), rows) in part {
+            let customers = rows.iter().map(|row| (row.name.clone(), row.start.day)).collect();
             let profiles =
                 if has_profiles(rows) { rows.iter().map(|row| row.fields.clone()).collect() } else { Vec::new() };
             commands.push(Command::Enrol(Enrolment {
                 first: *first,
                 customers,
                 profiles,
+                zone: rows[0].start.zone.clone(),
+                dates: if has_dates(rows) { rows.iter().map(|row| row.start.dates).collect() } else { Vec::new() },
                 ..enrolments[*terms].clone()
             }));
         }

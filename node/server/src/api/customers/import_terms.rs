@@ -18,6 +18,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
 use reckoner_shard::contract::shared::document::SharedContractDocument;
 use reckoner_shard::machine::command::Enrolment;
+use reckoner_shard::machine::enrolment::MAIN_SUBSCRIPTION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::shared_terms::contract_at;
 
@@ -31,9 +32,6 @@ use crate::routing::context::Context;
 /// Different terms in one call. Each is validated by itself.
 const TERMS_MAX: usize = 2_000;
 
-/// The id of the subscription to a sign-up's plan.
-const MAIN_SUBSCRIPTION: &str = "main";
-
 /// The billing terms of a row. An empty text is not set.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Terms<'r> {
@@ -41,6 +39,7 @@ pub struct Terms<'r> {
     pub contract: &'r str,
     pub plan: &'r str,
     pub seats: &'r str,
+    pub at_once: Option<bool>,
     pub wave: &'r str,
     pub cycles: (Close, Grace),
 }
@@ -87,26 +86,23 @@ impl<'r> TermsTable<'r> {
         Ok(TermsTable { context, contracts, catalogues, positions, enrolments })
     }
 
-    /// The position of a row's terms in `enrolments`. A refusal concerns only this row.
-    pub async fn position_of(
-        &mut self,
-        terms: Terms<'r>,
-        first: CycleId,
-        profile: CustomerProfile,
-    ) -> Result<usize, ApiError> {
-        let too_many = || {
-            let detail = format!(
-                "the request uses more than {TERMS_MAX} combinations of catalogue, contract, plan, seats and wave; \
-                 split it into smaller requests"
-            );
-            Refusal::new(Reason::InvalidValue, detail)
-        };
+    /// The newest version of a row's catalogue.
+    pub async fn catalogue(&mut self, terms: Terms<'r>) -> Result<Arc<Catalogue>, ApiError> {
         let names = (terms.catalogue, terms.plan);
         if !self.catalogues.contains_key(&names) && self.catalogues.len() < TERMS_MAX {
             self.catalogues.insert(names, catalogue_of(self.context, terms).await?);
         }
-        let catalogue = self.catalogues.get(&names).ok_or_else(too_many)?.clone()?;
+        Ok(self.catalogues.get(&names).ok_or_else(too_many)?.clone()?)
+    }
 
+    /// The position of a row's terms in `enrolments`. A refusal concerns only this row.
+    pub async fn position_of(
+        &mut self,
+        terms: Terms<'r>,
+        catalogue: Arc<Catalogue>,
+        first: CycleId,
+        profile: CustomerProfile,
+    ) -> Result<usize, ApiError> {
         let version = contract_at(&catalogue.shared, terms.contract, first).map(|version| version.effective);
         let key = (terms, version, catalogue.e_invoice_issuer.is_some().then(|| BuyerClass::of(&profile)));
         if let Some(known) = self.positions.get(&key) {
@@ -157,6 +153,7 @@ impl<'r> TermsTable<'r> {
             plan: Some(terms.plan.to_owned()),
             seats: (!terms.seats.is_empty()).then(|| terms.seats.to_owned()),
             from: Timestamp::FIRST,
+            at_once: terms.at_once.unwrap_or(catalogue.sign_up.at_once),
             ..SubscriptionDocument::default()
         });
         Ok(Some(contract))
@@ -240,5 +237,15 @@ fn enrolment_of(
         profiles: Vec::new(),
         is_start_implied: false,
         wave: None,
+        zone: Default::default(),
+        dates: Vec::new(),
     })
+}
+
+fn too_many() -> Refusal {
+    let detail = format!(
+        "the request uses more than {TERMS_MAX} combinations of catalogue, contract, plan, seats and wave; \
+         split it into smaller requests"
+    );
+    Refusal::new(Reason::InvalidValue, detail)
 }

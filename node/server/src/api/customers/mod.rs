@@ -7,6 +7,7 @@ pub(super) mod changes;
 pub mod documents;
 pub(super) mod grants;
 mod import;
+mod import_dates;
 mod import_terms;
 mod jobs;
 pub(super) mod migration;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::profiles::Profiles;
 use reckoner_sdk::proto::{
-    self, CreateCustomerRequest, ImportCustomersRequest, ListAccountsReply, ListAccountsRequest, ProfileReply,
+    self, CreateCustomerRequestV2, ImportCustomersRequestV2, ListAccountsReply, ListAccountsRequest, ProfileReply,
     SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequest,
 };
 use reckoner_sdk::wire::profiles::{change_in, profile_out};
@@ -34,14 +34,15 @@ const QUERY_BYTES_MAX: usize = 300;
 pub struct ProfilesService(pub Arc<Context>);
 
 impl Profiles for ProfilesService {
-    async fn create(&self, request: Request<CreateCustomerRequest>) -> Result<Response<ProfileReply>, Status> {
+    async fn create_v2(&self, request: Request<CreateCustomerRequestV2>) -> Result<Response<ProfileReply>, Status> {
         let (caller, row) = caller::split(request)?;
         let root = wire::account_in(&row.customer)?;
-        let verdict = if import::one(&self.0, &caller, row).await? { "created" } else { "same" };
-        Ok(Response::new(self.reply(&root, verdict).await?))
+        let (is_new, warnings) = import::one(&self.0, &caller, row).await?;
+        let reply = self.reply(&root, if is_new { "created" } else { "same" }).await?;
+        Ok(Response::new(ProfileReply { warnings, ..reply }))
     }
 
-    async fn import(&self, request: Request<ImportCustomersRequest>) -> Result<Response<SignUpReply>, Status> {
+    async fn import_v2(&self, request: Request<ImportCustomersRequestV2>) -> Result<Response<SignUpReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(import::many(&self.0, &caller, request).await?))
     }

@@ -1,6 +1,7 @@
 //! Profiles: sign-up, partial changes, and the version that each bill uses.
 
 use super::test_node::*;
+use crate::base::calendar::Calendar;
 use crate::base::party::BillToDocument;
 use crate::base::profile::{CustomerProfile, ProfileChange};
 use crate::base::refusal::Reason;
@@ -148,4 +149,39 @@ fn unset_fields_come_from_the_contract() {
     };
     let profile = CustomerProfile::default().changed(&name("New")).unwrap();
     assert_eq!(profile.recipient(Some(&entry("Old"))), entry("New"));
+}
+
+/// Starts on 3 October, in the cycle that begins on 20 September.
+fn sign_up_in_india(dates: SignUpDates) -> Enrolment {
+    let (zone, dates) =
+        (Calendar::new(None, Some("+05:30"), &[]).unwrap(), SignUpDates { billing_day: Some(20), ..dates });
+    Enrolment { zone, dates: vec![dates], ..sign_up(14, name("Acme")) }
+}
+
+#[test]
+fn a_sign_up_stores_its_calendar_and_can_be_repeated_under_other_defaults() {
+    let (mut node, named) = (TestNode::new(), SignUpDates { names_zone: true, names_day: true, ..Default::default() });
+    assert_eq!(enrol(&mut TestNode::under(2), sign_up_in_india(named)), Err(Reason::ResourceExhausted));
+    assert_eq!(
+        enrol(&mut node, sign_up_in_india(SignUpDates { trial_until: Some(1), ..named })),
+        Err(Reason::InvalidValue)
+    );
+    assert_eq!(enrol(&mut node, sign_up_in_india(named)), Ok(true));
+    node.restart();
+    let view = node.shard.state.view();
+    assert_eq!(view.cycles(&account("c0")).unwrap().end(cycle("2024-09")), time("2024-10-19T18:30:00Z"));
+    let contract = view.contracts(&account("c0")).unwrap()[0].compile().unwrap();
+    assert_eq!((contract.effective, contract.subscriptions[0].span.from), (cycle("2024-09"), time("2024-10-03")));
+
+    let in_utc = |day, dates| Enrolment { first: cycle("2024-10"), dates: vec![dates], ..sign_up(day, name("Acme")) };
+    for (repetition, verdict) in [
+        (sign_up_in_india(named), Ok(false)),
+        (in_utc(3, SignUpDates::default()), Ok(false)),
+        (Enrolment { is_start_implied: true, ..in_utc(25, SignUpDates::default()) }, Ok(false)),
+        (in_utc(4, SignUpDates::default()), Err(Reason::VersionConflict)),
+        (in_utc(3, SignUpDates { names_zone: false, ..named }), Err(Reason::VersionConflict)),
+        (in_utc(3, SignUpDates { names_day: false, ..named }), Err(Reason::VersionConflict)),
+    ] {
+        assert_eq!(enrol(&mut node, repetition), verdict);
+    }
 }

@@ -1,0 +1,130 @@
+//! Resolves the time zone, start date, billing day and trial of a sign-up, with the defaults of its catalogue.
+
+use std::collections::BTreeMap;
+
+use reckoner_files::zones::calendar_in;
+use reckoner_sdk::proto::CreateCustomerRequestV2;
+use reckoner_shard::base::calendar::Calendar;
+use reckoner_shard::base::money::Quantity;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::contract::subscription::PlanSubscription;
+use reckoner_shard::contract::timeline::timeline;
+use reckoner_shard::machine::command::SignUpDates;
+use reckoner_shard::machine::enrolment::sign_up_warning;
+use reckoner_shard::pricing::active::Span;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::sign_up::BillingDay;
+
+/// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
+const AHEAD_MAX_NS: i64 = 366 * DAY;
+
+/// When the customer of one row starts.
+pub(super) struct RowDates {
+    pub zone: Calendar,
+    pub first: CycleId,
+    /// The day within that cycle, from 1.
+    pub day: u8,
+    pub dates: SignUpDates,
+    pub warning: Option<String>,
+}
+
+/// Reads the dates of one call's rows.
+pub(super) struct DateReader {
+    now: Timestamp,
+    /// A single sign-up starts today by default, and can have a warning.
+    is_single: bool,
+    /// By name and first cycle.
+    zones: BTreeMap<(String, CycleId), Result<Calendar, String>>,
+}
+
+impl DateReader {
+    pub fn new(now: Timestamp, is_single: bool) -> DateReader {
+        DateReader { now, is_single, zones: BTreeMap::new() }
+    }
+
+    /// `since` is the start date of the row, or else that of its import.
+    pub fn read(
+        &mut self,
+        row: &CreateCustomerRequestV2,
+        since: &str,
+        catalogue: &Catalogue,
+    ) -> Result<RowDates, Refusal> {
+        let zone = given(&row.zone).or(catalogue.sign_up.zone.as_deref()).unwrap_or_default();
+        let (is_dated, since) = (!since.is_empty(), self.start_date(since, zone)?);
+        let trial_until =
+            given(&row.trial_until).map(|text| date("trial_until", text, "the first paid day")).transpose()?;
+        if row.plan.is_empty() && (trial_until.is_some() || row.at_once == Some(true)) {
+            return Err(invalid("`trial_until` and `at_once` need a `plan`; name the plan, or omit them"));
+        }
+        let phases = |calendar: &Calendar| {
+            let plan = PlanSubscription {
+                plan: row.plan.as_str().into(),
+                seats: Quantity::ZERO,
+                trial_until,
+                changes: Vec::new(),
+            };
+            timeline(&plan, &Span { from: since, to: None }, catalogue, calendar)
+        };
+
+        let rule = given(&row.day).or(catalogue.sign_up.day.as_deref()).unwrap_or("1").parse();
+        let rule = rule.map_err(|why| invalid(format!("{why}; {}", BillingDay::HELP)))?;
+        let billing_day = match rule {
+            BillingDay::Fixed(day) => day,
+            BillingDay::Start => since.date().day() as u8,
+            BillingDay::FirstCharge => {
+                phases(&Calendar::default()).first().map_or(since, |phase| phase.joined).date().day() as u8
+            }
+        };
+        let calendar = Calendar::default().with_day(billing_day).map_err(invalid)?;
+        let first = calendar.cycle_of(since);
+        let dates = SignUpDates {
+            billing_day: (billing_day > 1).then_some(billing_day.into()),
+            trial_until: trial_until.map(|day| (day.0 / DAY) as u32),
+            names_zone: !row.zone.is_empty(),
+            // A day that follows from today differs when the request is repeated tomorrow.
+            names_day: !row.day.is_empty() && (is_dated || matches!(rule, BillingDay::Fixed(_))),
+            names_at_once: row.at_once.is_some(),
+        };
+        Ok(RowDates {
+            zone: self.zone(zone, first)?,
+            first,
+            day: ((since.0 - calendar.start(first).0) / DAY + 1) as u8,
+            dates,
+            warning: self.is_single.then(|| sign_up_warning(&phases(&calendar), catalogue, &calendar)).flatten(),
+        })
+    }
+
+    fn start_date(&mut self, text: &str, zone: &str) -> Result<Timestamp, Refusal> {
+        let since = match text {
+            "" if self.is_single => Timestamp(self.zone(zone, self.now.cycle())?.local(self.now).0 / DAY * DAY),
+            "" => return Err(invalid("the row has no start date; set `since` in the row or for the whole import")),
+            text => date("since", text, "the customer's start date")?,
+        };
+        if since.0 > self.now.0.saturating_add(AHEAD_MAX_NS) {
+            return Err(invalid(format!(
+                "the start date {text} (`since`) is more than a year in the future; check the year"
+            )));
+        }
+        Ok(since)
+    }
+
+    fn zone(&mut self, name: &str, first: CycleId) -> Result<Calendar, Refusal> {
+        let zone = self.zones.entry((name.to_owned(), first)).or_insert_with(|| calendar_in(name, first));
+        zone.clone().map_err(|why| invalid(format!("{why}; set `zone` to a name such as Europe/Berlin, or to +05:30")))
+    }
+}
+
+fn date(field: &str, text: &str, meaning: &str) -> Result<Timestamp, Refusal> {
+    text.parse().ok().filter(|day: &Timestamp| day.0 % DAY == 0 && day.check_range("day").is_ok()).ok_or_else(|| {
+        invalid(format!("'{text:.40}' is not a valid value for `{field}`; use {meaning}, such as 2026-09-18"))
+    })
+}
+
+fn given(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn invalid(detail: impl Into<String>) -> Refusal {
+    Refusal::new(Reason::InvalidValue, detail.into())
+}

@@ -1,0 +1,49 @@
+//! A catalogue's defaults for the fields that a sign-up omits.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// The defaults for new customers that sign up or are imported. Existing customers keep their settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SignUpDocument {
+    /// The time zone, such as `Asia/Tokyo` or `+05:30`. Default: UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The day of the month on which billing cycles start: `"1"` to `"31"`, `start` for the day of the sign-up, or
+    /// `first_charge` for the day after the trial. Default: 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub day: Option<String>,
+    /// If true, the plan's fees in advance are invoiced on the day they are due. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub at_once: bool,
+}
+
+/// The day on which a new customer's cycles start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum BillingDay {
+    Fixed(u8),
+    Start,
+    FirstCharge,
+}
+
+impl BillingDay {
+    pub const HELP: &str = "use a number from 1 to 31, `start` or `first_charge`";
+}
+
+impl FromStr for BillingDay {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<BillingDay, String> {
+        match (text, text.parse()) {
+            ("start", _) => Ok(BillingDay::Start),
+            ("first_charge", _) => Ok(BillingDay::FirstCharge),
+            (_, Ok(day @ 1..=31)) => Ok(BillingDay::Fixed(day)),
+            _ => Err(format!("'{text:.40}' is not a valid value for `day`")),
+        }
+    }
+}

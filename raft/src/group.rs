@@ -128,9 +128,9 @@ impl Group {
                     is_pledged = false;
                     own.raft.runtime_config().elect(true);
                 }
-                // Copied at once: openraft waits on its readers while they hold the value.
-                let copy = metrics.borrow_watched().clone();
-                let new = status_of(id, &copy, shared.halted.lock().clone());
+                // No lock is taken during the borrow: openraft waits on its readers while they hold the value.
+                let halted = shared.halted.lock().clone();
+                let new = status_of(id, &metrics.borrow_watched(), halted);
                 if let Some(own) = own.upgrade() {
                     own.elections.store(new.term.saturating_sub(first), Ordering::Relaxed);
                 }
@@ -219,6 +219,9 @@ impl Group {
         if let Some(error) = self.stopped() {
             return Err(error);
         }
+        if let Some(applied) = self.applied_if_alone() {
+            return Ok(applied);
+        }
         let raft = &self.inner.raft;
         let barrier = self.inner.seeds.scope(raft.ensure_linearizable(ReadPolicy::ReadIndex));
         match within(timeout, barrier).await {
@@ -230,6 +233,19 @@ impl Group {
             }
             Ok(Err(RaftError::Fatal(fatal))) => Err(self.fatal(&fatal)),
         }
+    }
+
+    /// The end of the log, if this replica is the only member and has applied all of it. It then has nobody to ask.
+    fn applied_if_alone(&self) -> Option<Position> {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let applied = position(metrics.last_applied.as_ref()?);
+        let is_alone =
+            metrics.state == ServerState::Leader && metrics.membership_config.membership().nodes().count() == 1;
+        let is_current = metrics.running_state.is_ok()
+            && metrics.last_log_index == Some(applied.index)
+            && *self.inner.shared.applied_next.borrow() == applied.index + 1;
+        (is_alone && is_current).then_some(applied)
     }
 
     /// Waits until the entry at `index` is applied here.
@@ -251,8 +267,8 @@ impl Group {
 
     /// The group as this node sees it now.
     pub fn status(&self) -> Status {
-        let metrics = self.inner.raft.metrics().borrow_watched().clone();
-        let mut status = status_of(self.inner.id, &metrics, self.inner.shared.halted.lock().clone());
+        let halted = self.inner.shared.halted.lock().clone();
+        let mut status = status_of(self.inner.id, &self.inner.raft.metrics().borrow_watched(), halted);
         // Metrics follow at openraft's pace; this is exact.
         if self.inner.status.borrow().role == Role::Stopped {
             status.role = Role::Stopped;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
     bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, receivables,
-    rejoin, reshard, roofline, rows, sellers,
+    rejoin, reshard, roofline, rows, self_serve, sellers,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -143,6 +143,8 @@ enum Scenario {
     },
     /// CPU time, memory and disk of months in the life of a customer base: closes, reports and an export
     Months(population_months::Options),
+    /// CPU time, log entries and memory of customers who sign up, change plans and top up over HTTP
+    Selfserve(self_serve::Options),
     /// How long the end of a month takes: many small customers, a large one, and a small one beside it
     Close {
         /// Instead: so many plain customers are imported, used and closed, with what each step costs
@@ -299,6 +301,7 @@ async fn start() -> Result<()> {
             Ok(())
         }
         Scenario::Months(options) => population_months::run(&options).await,
+        Scenario::Selfserve(options) => self_serve::run(&options).await,
         Scenario::Sellers(options) => sellers::run(options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Receivables { payers } => receivables::run(payers).await,

@@ -9,10 +9,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
+use reckoner_node::base::datadir::DataDir;
 use reckoner_node::local;
 use reckoner_node::node::Node;
+use reckoner_node::start::environment::Environment;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use crate::clock::ForwardClock;
 
 /// The word that starts a node instead of a scenario.
 pub const NODE: &str = "node";
@@ -27,7 +31,15 @@ pub async fn serve(folder: &Path, listen: &str, join: Vec<String>, payment_provi
     let config =
         Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, payment_provider, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-    let node = Node::open(config, local::secret()).await?;
+    let node = match ForwardClock::of_folder(folder) {
+        None => Node::open(config, local::secret()).await?,
+        Some(clock) => {
+            let (data, listener) =
+                (DataDir::open(folder)?, reckoner_node::node::listen(&config, &local::secret()).await?);
+            Node::open_in(config, local::secret(), data, listener, |environment| Environment { clock, ..environment })
+                .await?
+        }
+    };
     println!("{}", node.address());
     std::io::stdout().flush()?;
     tokio::select! {
@@ -123,15 +135,31 @@ impl Process {
 
     /// The values of some of its metrics at one moment, by their names with their labels.
     pub async fn metrics<const N: usize>(&self, names: [&str; N]) -> Result<[f64; N]> {
-        let (mut stream, mut page) = (TcpStream::connect(&self.address).await?, String::new());
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n").await?;
-        stream.read_to_string(&mut page).await?;
+        let page = self.metrics_page().await?;
         let mut values = [0.0; N];
         for (value, name) in values.iter_mut().zip(names) {
             let text = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             *value = text.with_context(|| format!("the node has no metric {name}: {page:.200}"))?.parse()?;
         }
         Ok(values)
+    }
+
+    async fn metrics_page(&self) -> Result<String> {
+        let (mut stream, mut page) = (TcpStream::connect(&self.address).await?, String::new());
+        stream.write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n").await?;
+        stream.read_to_string(&mut page).await?;
+        Ok(page)
+    }
+
+    pub(crate) async fn bills_issued(&self) -> Result<u64> {
+        Ok(self.metrics(["reckoner_bills_issued_total"]).await?[0] as u64)
+    }
+
+    /// The number of log entries so far, in all Raft groups.
+    pub(crate) async fn log_entries(&self) -> Result<u64> {
+        let page = self.metrics_page().await?;
+        let lines = page.lines().filter(|line| line.starts_with("reckoner_group_committed_index{"));
+        Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
     }
 
     /// Sends it a signal.

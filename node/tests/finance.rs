@@ -56,3 +56,8 @@ fn later_actions_leave_invoices_intact() {
 fn one_call_signs_a_self_serve_customer_up() {
     run("test_sign_up");
 }
+
+#[test]
+fn everyday_changes_work_together() {
+    run("test_self_serve");
+}

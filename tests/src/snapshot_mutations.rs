@@ -27,6 +27,7 @@ pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
             part.rows.iter_mut().for_each(|rows| swap_first_two(rows));
         }),
         ClusterBug::CutForgotten => Some(|part| {
+            part.roots.iter_mut().for_each(|root| drop(root.unpack()));
             for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {
                 cycles.open -= u32::from(!cycles.cut.is_empty());
             }

@@ -187,7 +187,7 @@ impl Workload<'_> {
 
 /// Sends `count` requests and checks the `counts` of each response. Returns the elapsed seconds, and the processor
 /// seconds of all nodes.
-async fn measure(
+pub(super) async fn measure(
     nodes: &[Process],
     connections: u64,
     count: u64,
@@ -213,7 +213,7 @@ async fn measure(
     Ok((begun.elapsed().as_secs_f64(), cpu() - before))
 }
 
-/// The body of a response, which must have status 200.
+/// The body of a response, which must be a success.
 async fn call(stream: &mut BufReader<TcpStream>, request: &str) -> Result<String> {
     stream.write_all(request.as_bytes()).await?;
     let mut head = String::new();
@@ -225,6 +225,6 @@ async fn call(stream: &mut BufReader<TcpStream>, request: &str) -> Result<String
     let mut body = vec![0; length.parse()?];
     stream.read_exact(&mut body).await?;
     let body = String::from_utf8(body)?;
-    ensure!(head.starts_with("HTTP/1.1 200"), "the node responds with {head}{body:.500}");
+    ensure!(head.starts_with("HTTP/1.1 20"), "the node responds with {head}{body:.500}");
     Ok(body)
 }

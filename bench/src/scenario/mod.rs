@@ -18,6 +18,7 @@ pub mod rejoin;
 pub mod reshard;
 pub mod roofline;
 pub mod rows;
+pub mod self_serve;
 pub mod sellers;
 pub mod steady;
 mod subscribers;

@@ -253,8 +253,18 @@ impl Bundle {
         &self,
         documents: Documents<'_>,
         (earlier, voided): (&[BillBody], &[BillBody]),
-        (kind, until, machine, credit_rules): RunTerms,
+        terms: RunTerms,
     ) -> Result<Vec<BillBody>, Error> {
+        self.source(documents, terms)?
+            .bills_replacing(earlier, voided)
+            .map_err(|error| Error::invalid(error.to_string()))
+    }
+
+    fn source(
+        &self,
+        documents: Documents<'_>,
+        (kind, until, machine, credit_rules): RunTerms,
+    ) -> Result<FoldSource, Error> {
         let catalogue = Catalogue::read(documents.catalogue).map_err(|problems| said("catalogue", &problems))?;
         // A clause may name what a later catalogue has dropped; it then finds nothing, as in the cluster.
         let contract = documents
@@ -273,7 +283,7 @@ impl Bundle {
         let counters = self.unpack(&catalogue)?;
         let contract =
             contract.map(|contract| FoldContract { version: 0, hash: contract.hash, contract: Arc::new(contract) });
-        let source = FoldSource {
+        Ok(FoldSource {
             hierarchy: Arc::new(Hierarchy::create(documents.hierarchy)),
             cycle: self.cycle,
             machine,
@@ -295,8 +305,7 @@ impl Bundle {
             until,
             least: None,
             run: None,
-        };
-        source.bills_replacing(earlier, voided).map_err(|error| Error::invalid(error.to_string()))
+        })
     }
 
     /// The bodies of its bills; an error if one was issued under rules that this program does not have.

@@ -91,6 +91,7 @@ pub fn with_grants(
 ) -> Result<ContractDocument, Error> {
     if let Some(stored) = stored {
         proposed.inherit_grants(stored).map_err(|refusal| Error::invalid(refusal.detail))?;
+        proposed.inherit_subscriptions(stored, &|_| true);
     }
     Ok(proposed)
 }

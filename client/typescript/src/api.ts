@@ -62,11 +62,11 @@ export interface ListRefusalsReply {
 
 /** The credit, coupon or prepayment after a request. */
 export interface GrantReply {
-  /** The outcome: `changed`, or `same` if the request had already been carried out. */
+  /** The outcome: `changed`, `waiting` for a payment, or `same` if the request had already been carried out. */
   verdict: string;
   /** The ID of the contract clause. */
   clause: string;
-  /** The first billing cycle of the clause. */
+  /** The first billing cycle of the clause. Empty if the grant was removed. */
   effective: string;
   /** The billing cycle at which the clause ends, exclusive. Empty if it has no end. */
   until: string;
@@ -1678,6 +1678,17 @@ export interface AuditReply {
   newest: Int64;
 }
 
+/** One page of audit records. */
+export interface CustomerAuditReply {
+  /**
+   * The records by slot and then oldest first, each a JSON object on one line. The field `prev` is the SHA-256
+   * hash of the previous line with the same `slot`.
+   */
+  lines: Array<string>;
+  /** The token for the next page. Empty on the last page. */
+  next_page_token: string;
+}
+
 /** A payer's balance in one currency. */
 export interface Balance {
   /** The currency, as an ISO 4217 code. */
@@ -2417,6 +2428,17 @@ export class Api {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/coupons`, body: options });
   }
 
+  /** Ends a credit or a coupon. Roles: billing. */
+  async amendmentsEndGrant(customer: string | number, id: string | number, options: {
+    /**
+     * The first billing cycle without the grant, such as `2026-10`. Defaults to the next cycle. An open cycle can
+     * be named unless it already has a bill with the grant.
+     */
+    until?: string;
+  } = {}): Promise<GrantReply> {
+    return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}/grants/${id}`, query: options });
+  }
+
   /**
    * Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
    * such a prepayment is billed on a purchase bill. Roles: billing.
@@ -2428,6 +2450,8 @@ export class Api {
     amount: Quantity;
     /** The ID of the prepayment clause. Required only if the customer has several. */
     prepayment?: string;
+    /** If true, the payer's card is charged first, and the balance rises only when the payment succeeds. */
+    after_payment?: boolean;
   }): Promise<GrantReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/top-ups`, body: options });
   }
@@ -2445,6 +2469,8 @@ export class Api {
     limit?: number;
     /** The ID of the prepayment clause. Required only if the customer has several. */
     prepayment?: string;
+    /** If true, each top-up waits for its card payment. A card that declines is tried at most once a day. */
+    after_payment?: boolean;
   }): Promise<GrantReply> {
     return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/auto-top-up`, body: options });
   }
@@ -3081,6 +3107,11 @@ export class Api {
      * cycle is returned in its current state.
      */
     as_billed?: boolean;
+    /**
+     * If true, omits the contract versions that only bills of archived cycles refer to. That is faster for a
+     * customer with many top-ups or subscription changes.
+     */
+    recent?: boolean;
   } = {}): Promise<DocumentsReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/documents`, query: options });
   }
@@ -3411,6 +3442,21 @@ export class Api {
     page_size?: number;
   } = {}): Promise<AuditReply> {
     return this.#call({ verb: "GET", path: path`/v1/audit`, query: options });
+  }
+
+  /**
+   * Lists the audit records of sign-ups, subscription changes, grants and top-ups. They are kept with their
+   * customers, in one hash chain for each slot. Roles: auditor.
+   */
+  async accessReadCustomerAudit(options: {
+    /** If set, lists only the records of this customer. They do not form a whole chain. */
+    customer?: string;
+    /** If set, lists only the records from this time on. */
+    since?: Instant | Date;
+    /** The `next_page_token` of the previous page. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<CustomerAuditReply> {
+    return this.#call({ verb: "GET", path: path`/v1/audit/customers`, query: options });
   }
 
   /**

@@ -123,6 +123,11 @@ export class Customer {
     return this.#api.amendmentsGrantCoupon(this.id, options);
   }
 
+  /** Ends a credit or a coupon. `until` is the first cycle without it, and defaults to the next one. */
+  endGrant(id: string, options: { until?: string } = {}): Promise<GrantReply> {
+    return this.#api.amendmentsEndGrant(this.id, id, options);
+  }
+
   /** Adds to the customer's prepayment or sells it a first one, once for each `id`. */
   topUp(amount: Quantity, options: Options<"amendmentsTopUp", "amount"> & { id: string }): Promise<GrantReply> {
     return this.#api.amendmentsTopUp(this.id, { ...options, amount });

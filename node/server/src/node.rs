@@ -506,7 +506,15 @@ fn share(
     };
     let (shards, routes, grouping, customer_locks, job_queue) = Default::default();
     Ok((
-        Arc::new(Context { resources: Arc::new(resources), shards, routes, grouping, customer_locks, job_queue }),
+        Arc::new(Context {
+            resources: Arc::new(resources),
+            shards,
+            routes,
+            grouping,
+            customer_locks,
+            job_queue,
+            services: Default::default(),
+        }),
         environment.listener,
     ))
 }

@@ -93,7 +93,8 @@ impl Directory {
         if entries.is_empty() {
             self.accounts.remove(account);
         } else if changed {
-            self.accounts.insert(account.clone(), entries);
+            // A copy has no spare capacity.
+            self.accounts.insert(account.clone(), entries.clone());
         }
         Ok(changed)
     }

@@ -3,10 +3,12 @@
 //! Everything that is billed lives in *local time*: what the customer's clock shows, kept in a [`Timestamp`] as if it
 //! were UTC. Records and stamps are translated where they come in, so a date in a document is the customer's day.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use serde::{Deserialize, Serialize};
 
+use super::packed::{Pack as _, Unpacker};
 use super::time::{CycleId, DAY, HOUR, MINUTE, Period, Timestamp, first_of};
 
 /// Changes of a zone's clocks: two a year for centuries.
@@ -53,10 +55,49 @@ pub static UTC: Calendar = Calendar(None);
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Rules {
     day: u8,
-    zone: Option<String>,
-    listed: Arc<[ZoneOffsetDocument]>,
+    zone: Arc<Zone>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Zone {
+    name: Option<String>,
+    listed: Vec<ZoneOffsetDocument>,
     /// Never empty, oldest first. The first holds from ever on.
-    offsets: Arc<[(Timestamp, i64)]>,
+    offsets: Vec<(Timestamp, i64)>,
+    /// The name and the listed offsets in a few hundred bytes. Empty without a name.
+    packed: Arc<[u8]>,
+}
+
+/// The zones in use, by their packed form. A table takes several times the memory of a customer, so it is shared.
+static ZONES: Mutex<BTreeMap<Arc<[u8]>, Weak<Zone>>> = Mutex::new(BTreeMap::new());
+
+impl Zone {
+    fn find(packed: &[u8]) -> Option<Arc<Zone>> {
+        ZONES.lock().unwrap_or_else(PoisonError::into_inner).get(packed)?.upgrade()
+    }
+
+    fn shared(name: Option<&str>, listed: &[ZoneOffsetDocument], offsets: Vec<(Timestamp, i64)>) -> Arc<Zone> {
+        let (mut packed, mut previous) = (Vec::new(), 0);
+        name.inspect(|name| packed.bytes(name.as_bytes()));
+        for (position, ZoneOffsetDocument { from, offset }) in listed.iter().enumerate() {
+            let minutes = from.0 / MINUTE;
+            packed.signed((minutes - std::mem::replace(&mut previous, minutes)).into());
+            packed.signed((from.0 % MINUTE).into());
+            // Summer and winter time alternate.
+            let repeats = position >= 2 && listed[position - 2].offset == *offset;
+            packed.bytes(if repeats { &[] } else { offset.as_bytes() });
+        }
+        Zone::find(&packed).unwrap_or_else(|| {
+            let (name, listed) = (name.map(str::to_owned), listed.into());
+            let zone = Arc::new(Zone { name, listed, offsets, packed: packed.into() });
+            let mut zones = ZONES.lock().unwrap_or_else(PoisonError::into_inner);
+            if zones.len().is_power_of_two() {
+                zones.retain(|_, zone| zone.strong_count() > 0);
+            }
+            zones.insert(zone.packed.clone(), Arc::downgrade(&zone));
+            zone
+        })
+    }
 }
 
 impl Calendar {
@@ -82,20 +123,40 @@ impl Calendar {
                 ));
             }
         };
-        Ok(Calendar(Some(Arc::new(Rules {
-            day,
-            zone: zone.map(str::to_owned),
-            listed: listed.into(),
-            offsets: offsets.into(),
-        }))))
+        Ok(Calendar(Some(Arc::new(Rules { day, zone: Zone::shared(zone, listed, offsets) }))))
     }
 
-    /// The same zone with another billing day. Both share the zone's offsets.
+    /// The stored form of its time zone.
+    pub(crate) fn packed_zone(&self) -> &[u8] {
+        self.0.as_ref().map_or(&[], |rules| &rules.zone.packed)
+    }
+
+    pub(crate) fn from_packed_zone(day: u8, packed: &[u8]) -> Result<Calendar, String> {
+        if packed.is_empty() {
+            return Calendar::new(Some(day), None, &[]);
+        }
+        if let Some(zone) = Zone::find(packed).filter(|_| (1..=31).contains(&day)) {
+            return Ok(Calendar(Some(Arc::new(Rules { day, zone }))));
+        }
+        let (mut rest, mut minutes, mut listed) = (Unpacker(packed), 0_i128, Vec::<ZoneOffsetDocument>::new());
+        let name = rest.text()?;
+        while !rest.is_empty() {
+            minutes = minutes.saturating_add(rest.signed()?);
+            let from = i64::try_from(minutes.saturating_mul(MINUTE.into()).saturating_add(rest.signed()?));
+            let from = from.ok().map(Timestamp).filter(|at| is_bounded(*at)).ok_or("a time zone is damaged")?;
+            let offset = match (rest.text()?, &listed[..]) {
+                ("", [.., repeated, _]) => repeated.offset.clone(),
+                (offset, _) => offset.to_owned(),
+            };
+            listed.push(ZoneOffsetDocument { from, offset });
+        }
+        Calendar::new(Some(day), Some(name), &listed)
+    }
+
+    /// The same zone with another billing day.
     #[doc(hidden)]
     pub fn with_day(&self, day: u8) -> Result<Calendar, String> {
-        let in_utc = Calendar::new(Some(day), None, &[])?;
-        let rules = self.0.as_deref().filter(|rules| rules.zone.is_some());
-        Ok(rules.map_or(in_utc, |rules| Calendar(Some(Arc::new(Rules { day, ..rules.clone() })))))
+        Calendar::from_packed_zone(day, self.packed_zone())
     }
 
     /// Whether its cycles are the months of UTC.
@@ -110,12 +171,12 @@ impl Calendar {
 
     /// The zone as its document names it.
     pub fn zone(&self) -> Option<&str> {
-        self.0.as_ref()?.zone.as_deref()
+        self.0.as_ref()?.zone.name.as_deref()
     }
 
     /// The offsets as its document lists them.
     pub fn listed(&self) -> &[ZoneOffsetDocument] {
-        self.0.as_ref().map_or(&[], |rules| &rules.listed)
+        self.0.as_ref().map_or(&[], |rules| &rules.zone.listed)
     }
 
     /// Whether both tell the same time before an instant.
@@ -128,21 +189,25 @@ impl Calendar {
     /// The local time of an instant. It never runs backwards: an hour that comes twice passes once, at half speed.
     pub fn local(&self, at: Timestamp) -> Timestamp {
         let Some(rules) = self.0.as_ref().filter(|_| is_bounded(at)) else { return at };
-        let next = rules.offsets.partition_point(|(from, _)| *from <= at).max(1);
-        for pair in rules.offsets[next.saturating_sub(2)..].windows(2).take(2) {
+        let next = rules.zone.offsets.partition_point(|(from, _)| *from <= at).max(1);
+        for pair in rules.zone.offsets[next.saturating_sub(2)..].windows(2).take(2) {
             let ((_, before), (change, after)) = (pair[0], pair[1]);
             let begin = change.0 - (before - after);
             if (begin..change.0 + (before - after)).contains(&at.0) {
                 return Timestamp(begin + before + (at.0 - begin) / 2);
             }
         }
-        Timestamp(at.0 + rules.offsets[next - 1].1)
+        Timestamp(at.0 + rules.zone.offsets[next - 1].1)
     }
 
     /// The first instant at which the clock shows a local time, or has passed it.
     pub fn instant(&self, local: Timestamp) -> Timestamp {
         if self.is_default() || !is_bounded(local) {
             return local;
+        }
+        let guess = Timestamp(local.0 - (self.local(local).0 - local.0));
+        if self.local(guess) == local && self.local(Timestamp(guess.0 - 1)) < local {
+            return guess;
         }
         let (mut low, mut high) = (local.0 - DAY, local.0 + DAY);
         while low < high {
@@ -254,6 +319,19 @@ mod tests {
         check(1, "2026-03", "2026-02-28T23:00:00Z", "2026-03-31T22:00:00Z");
         check(31, "2026-01", "2026-01-30T23:00:00Z", "2026-02-27T23:00:00Z");
         check(31, "2026-02", "2026-02-27T23:00:00Z", "2026-03-30T22:00:00Z");
+    }
+
+    #[test]
+    fn a_packed_zone_comes_back_after_its_last_use() {
+        let changes =
+            [("2026-01-01", "Z"), ("2026-03-29T01:00:01Z", "+01:00"), ("2026-10-25", "Z"), ("2027-03-01", "+00:00")];
+        let listed = changes.map(|(from, offset)| ZoneOffsetDocument { from: at(from), offset: offset.to_owned() });
+        let packed = Calendar::new(None, Some("Test/Packed"), &listed).unwrap().packed_zone().to_vec();
+        assert!(Zone::find(&packed).is_none());
+        let read = Calendar::from_packed_zone(9, &packed).unwrap();
+        assert_eq!((read.day(), read.zone(), read.listed()), (9, Some("Test/Packed"), &listed[..]));
+        assert!(Calendar::from_packed_zone(9, &packed[..packed.len() - 1]).is_err());
+        assert!(read.with_day(32).is_err());
     }
 
     #[test]

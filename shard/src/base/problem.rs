@@ -4,6 +4,7 @@
 use std::fmt;
 
 use serde::Serialize;
+use smallvec::SmallVec;
 use smol_str::SmolStr;
 
 /// One step from a document's top to a node in it.
@@ -69,7 +70,7 @@ impl fmt::Display for Problem {
 
 /// A place in a document, built step by step while it is walked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DocumentPath(Vec<PathPart>);
+pub struct DocumentPath(SmallVec<[PathPart; 4]>);
 
 impl DocumentPath {
     /// The document itself.
@@ -85,7 +86,7 @@ impl DocumentPath {
         self.then(PathPart::Index(index))
     }
 
-    /// One allocation: every fold of a contract walks it, and nearly no path is ever shown.
+    /// A short path allocates nothing: every fold of a contract walks it, and nearly no path is ever shown.
     fn then(&self, part: PathPart) -> DocumentPath {
         DocumentPath(self.0.iter().cloned().chain([part]).collect())
     }
@@ -126,7 +127,7 @@ impl Problems {
         let count = if severity == Severity::Error { &mut self.errors } else { &mut self.warnings };
         *count += 1;
         let (path, message) = match *count {
-            ..PROBLEMS_MAX => (path.0.clone(), message),
+            ..PROBLEMS_MAX => (path.0.to_vec(), message),
             PROBLEMS_MAX => (Vec::new(), format!("further problems are omitted after the first {}", PROBLEMS_MAX - 1)),
             _ => return,
         };

@@ -24,3 +24,6 @@ pub mod revenue;
 pub mod sales;
 pub mod session;
 pub mod tasks;
+
+#[doc(hidden)]
+pub use notify::audit;

@@ -88,7 +88,7 @@ pub struct Hold {
     pub until: Day,
 }
 
-/// A change of a subscription, and what it costs at once.
+/// A subscription change or a top-up, and what it costs at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Purchase {
     pub id: Box<str>,
@@ -96,7 +96,8 @@ pub struct Purchase {
     pub from: Day,
     pub due: Money,
     pub currency: Currency,
-    /// The contract with the change in it, and the hash of the version that it was made from.
+    /// The JSON of the change. Before machine version 3, it is the changed contract, and `replaces` is the hash of the
+    /// version that it was made from.
     pub contract: Vec<u8>,
     pub replaces: Hash,
 }

@@ -46,6 +46,17 @@ impl Contract {
         hierarchy: Option<&Hierarchy>,
         work: &Work,
     ) -> Result<Contract, Vec<Problem>> {
+        let contract = Contract::without_hash(document, catalogue, hierarchy, work)?;
+        Ok(Contract { hash: *blake3::hash(&document.canonical()).as_bytes(), ..contract })
+    }
+
+    /// The same for a caller that knows the hash, or needs none.
+    pub(crate) fn without_hash(
+        document: &ContractDocument,
+        catalogue: Option<&Catalogue>,
+        hierarchy: Option<&Hierarchy>,
+        work: &Work,
+    ) -> Result<Contract, Vec<Problem>> {
         let (contract, problems) = compile(document, catalogue, hierarchy, work);
         contract.ok_or(problems)
     }
@@ -98,6 +109,7 @@ impl ContractDocument {
     }
 }
 
+/// Hashes the document only if pro forma terms need that.
 pub(super) fn compile(
     document: &ContractDocument,
     catalogue: Option<&Catalogue>,
@@ -189,7 +201,8 @@ impl Compiler<'_> {
         self.check_currencies(&clauses);
         self.check_shares(&clauses);
         let agreements = self.agreements(&clauses);
-        let hash = *blake3::hash(&document.canonical()).as_bytes();
+        let hash =
+            if document.pro_forma.is_empty() { [0; 32] } else { *blake3::hash(&document.canonical()).as_bytes() };
         Some(Contract {
             root: document.root.clone(),
             name: document.name.as_deref().map(Arc::from),

@@ -10,7 +10,7 @@ use super::prepayment::AutoTopUp;
 use crate::base::money::Money;
 use crate::base::problem::DocumentPath;
 
-/// Automatic top-ups in one cycle, by default and at most. Each one takes a contract version.
+/// Automatic top-ups in one cycle, by default and at most.
 const LIMIT_DEFAULT: u32 = 5;
 const LIMIT_MAX: u32 = 31;
 
@@ -87,6 +87,6 @@ impl Compiler<'_> {
             let message = format!("a `limit` of {limit} automatic top-ups in a cycle is out of range");
             self.problems.error(&path.key("limit"), message, format!("use a number from 1 to {LIMIT_MAX}"));
         }
-        Some(Box::new(AutoTopUp { below, amount, limit }))
+        Some(Box::new(AutoTopUp { below, amount, limit, after_payment: rule.after_payment }))
     }
 }

@@ -198,9 +198,28 @@ pub struct SubscriptionDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial_until: Option<Timestamp>,
     /// Changes of plan, seats or status, oldest first. Changes on the same day are merged, and later entries override
-    /// earlier entries. Allowed only with `plan`. A subscription can have at most 1,100 changes.
+    /// earlier entries. Allowed only with `plan`. A subscription can have at most 10,000 changes before its last
+    /// cancellation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeDocument>,
+    /// Id of an ended plan subscription that this one starts again. Calls and lists use that id for both. Reckoner sets
+    /// it when a customer subscribes again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<String>,
+}
+
+impl SubscriptionDocument {
+    /// Whether it is a plan subscription that calls know by this id.
+    pub(crate) fn is_called(&self, id: &str) -> bool {
+        self.plan.is_some() && (self.id == id || self.restarts.as_deref() == Some(id))
+    }
+
+    /// Its latest cancellation, unless that was withdrawn.
+    pub(crate) fn cancellation(&self) -> Option<&ChangeDocument> {
+        use SubscriptionStatus::{Cancelled, Reinstated};
+        let latest = self.changes.iter().rfind(|change| matches!(change.status, Some(Cancelled | Reinstated)));
+        latest.filter(|change| change.status == Some(Cancelled))
+    }
 }
 
 /// A change to a plan subscription. Set at least one of `plan`, `seats` and `status`. A field that is left out keeps
@@ -329,6 +348,16 @@ pub struct Heading<'a> {
 impl ClauseDocument {
     pub fn id(&self) -> &str {
         self.heading().id
+    }
+
+    /// `effective` and `until`, if a credit or a coupon can be such a clause.
+    pub(crate) fn grant_dates_mut(&mut self) -> Option<[&mut Option<CycleOrDay>; 2]> {
+        match self {
+            ClauseDocument::Credit(clause) => Some([&mut clause.effective, &mut clause.until]),
+            ClauseDocument::Percent(clause) => Some([&mut clause.effective, &mut clause.until]),
+            ClauseDocument::FixedDiscount(clause) => Some([&mut clause.effective, &mut clause.until]),
+            _ => None,
+        }
     }
 
     pub fn heading(&self) -> Heading<'_> {

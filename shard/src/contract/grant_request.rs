@@ -1,10 +1,12 @@
 //! Writes a requested credit, coupon or top-up into a contract document. A repeated request changes nothing.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::document::{ClauseDocument, ContractDocument};
 use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
+use super::past_grants::{GrantKey, PastGrants};
 use super::shared::document::TAX_RATES_CLAUSE;
 use super::terms::{Clause, Mechanism};
 use crate::base::money::Money;
@@ -15,7 +17,7 @@ use crate::base::time::{CycleId, CycleOrDay};
 const DEFAULT_PREPAYMENT: &str = "prepaid";
 
 /// A change to the grants of a customer. A `prepayment` of `None` stands for the customer's only prepayment.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GrantRequest {
     Clause(ClauseGrant),
     TopUp { id: String, prepayment: Option<String>, amount: Money, is_automatic: bool },
@@ -23,7 +25,7 @@ pub enum GrantRequest {
 }
 
 /// A credit or a coupon.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClauseGrant {
     pub id: String,
     pub text: Option<String>,
@@ -35,7 +37,7 @@ pub struct ClauseGrant {
 }
 
 /// The reduction that a credit or a coupon gives.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Benefit {
     Credit(Money, CreditStage),
     PercentOff(String),
@@ -57,10 +59,20 @@ impl GrantRequest {
     pub(crate) fn add_to(
         &self,
         document: &mut ContractDocument,
-        clauses: &[Clause],
+        (clauses, past): (&[Clause], &PastGrants),
         current: CycleId,
     ) -> Result<String, Refusal> {
         match self {
+            GrantRequest::Clause(grant) if past.has_clause(&grant.id) => {
+                let is_same = past.compare(GrantKey::of_clause(&grant.clause(current)?)) == Some(true);
+                if is_same { Ok(grant.id.clone()) } else { Err(other_terms(&grant.id)) }
+            }
+            GrantRequest::TopUp { id, prepayment, amount, .. } if past.has_top_up(id) => {
+                let mut named =
+                    document.grants.top_ups.iter().map(|known| prepayment.as_ref().unwrap_or(&known.prepayment));
+                let is_same = |name: &&String| past.compare(GrantKey::of_top_up(id, name, *amount)) == Some(true);
+                named.find(is_same).cloned().ok_or_else(|| other_terms(id))
+            }
             GrantRequest::Clause(grant) => grant.add_to(document, clauses, current).map(|()| grant.id.clone()),
             GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
                 if let Some(known) = document.grants.top_ups.iter().find(|own| own.id == *id) {
@@ -75,6 +87,7 @@ impl GrantRequest {
                     prepayment: prepayment.clone(),
                     amount: amount.to_string(),
                     automatic: is_automatic.then_some(current),
+                    count: None,
                 });
                 Ok(prepayment)
             }
@@ -89,6 +102,31 @@ impl GrantRequest {
                 Ok(id)
             }
         }
+    }
+
+    /// Gives a `scheduled` contract version the change that [`GrantRequest::add_to`] has made to clause `id` of the
+    /// version `before` it. Returns false if the clause does not reach that version.
+    pub(crate) fn carry_to(
+        &self,
+        scheduled: &mut ContractDocument,
+        (before, id): (&ContractDocument, &str),
+    ) -> Result<bool, Refusal> {
+        let known = scheduled.clauses.iter().find(|clause| clause.id() == id);
+        let is_prepayment = matches!(known, Some(ClauseDocument::Prepayment(_)));
+        match (before.granted(id), known) {
+            (Some(granted), None) => grant(scheduled, granted.clone()),
+            (_, Some(_)) if is_prepayment && !matches!(self, GrantRequest::Clause(_)) => {}
+            (Some(_), Some(_)) => return Err(other_terms(id)),
+            (None, _) => return Ok(false),
+        }
+        match self {
+            GrantRequest::TopUp { .. } => scheduled.grants.top_ups.extend(before.grants.top_ups.last().cloned()),
+            GrantRequest::AutoTopUp { rule, .. } if scheduled.granted(id).is_some() => {
+                set_rule(scheduled, id, rule.clone())?
+            }
+            _ => {}
+        }
+        Ok(true)
     }
 }
 

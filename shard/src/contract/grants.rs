@@ -43,6 +43,9 @@ pub struct TopUpDocument {
     /// For an automatic top-up, the billing cycle whose `limit` it counts towards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<CycleId>,
+    /// The number of top-ups that `amount` is the sum of, if Reckoner has merged later ones into this entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u32>,
 }
 
 /// A rule that tops up a prepayment when its balance is low.
@@ -57,6 +60,10 @@ pub struct AutoTopUpDocument {
     /// The most automatic top-ups in one billing cycle, from 1 to 31. Default: 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
+    /// If true, the payer's card is charged first, and the balance rises only when the payment succeeds.
+    /// Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_payment: bool,
 }
 
 /// An amount that the bills of an open cycle had asked in money before a grant, without tax. Reckoner records it.

@@ -52,3 +52,7 @@ pub mod usage_commitment;
 pub mod volume;
 pub mod waiver;
 pub mod year;
+
+pub mod changes;
+#[doc(hidden)]
+pub mod past_grants;

@@ -21,6 +21,7 @@ pub struct AutoTopUp {
     pub below: Money,
     pub amount: Money,
     pub limit: u32,
+    pub after_payment: bool,
 }
 
 /// Who buys a prepayment.

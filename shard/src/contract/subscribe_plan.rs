@@ -11,10 +11,13 @@ use crate::base::time::{DAY, Timestamp};
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
-use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTION_CHANGES_MAX};
+use crate::pricing::limits::FEE_QUANTITY_MAX;
 
 /// Bytes of the id of a subscription to a plan. Bills number its fees behind it, and a name has 128 at most.
 const ID_BYTES_MAX: usize = 100;
+
+/// One change a day for 27 years. A cancellation always has room.
+const CHANGES_MAX: usize = 10_000;
 
 /// What one day of a timeline costs for each version of a plan, in steps.
 const EVENT_STEPS: usize = 20;
@@ -42,8 +45,9 @@ impl Compiler<'_> {
             day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
         }
         self.check_plan(id, plan, own.from, path);
-        if own.changes.len() > SUBSCRIPTION_CHANGES_MAX {
-            let message = format!("subscription {id} has more than {SUBSCRIPTION_CHANGES_MAX} changes");
+        let changes_max = CHANGES_MAX + usize::from(own.cancellation().is_some());
+        if own.changes.len() > changes_max {
+            let message = format!("subscription {id} has more than {CHANGES_MAX} changes");
             self.problems.error(
                 &path.key("changes"),
                 message,
@@ -53,7 +57,7 @@ impl Compiler<'_> {
 
         // The changes of one day are one, in which the later ones win.
         let mut changes: Vec<Change> = Vec::new();
-        for (index, written) in own.changes.iter().enumerate().take(SUBSCRIPTION_CHANGES_MAX) {
+        for (index, written) in own.changes.iter().enumerate().take(changes_max) {
             let earliest = changes.last().map_or(own.from, |last| last.from);
             let next = self.change(id, written, earliest, &path.key("changes").index(index));
             match changes.last_mut().filter(|last| last.from == next.from) {
@@ -63,7 +67,13 @@ impl Compiler<'_> {
         }
 
         let seats = self.seats(own.seats.as_deref(), path).unwrap_or(Quantity::ONE);
-        let subscription = PlanSubscription { plan: plan.into(), seats, trial_until: own.trial_until, changes };
+        let subscription = PlanSubscription {
+            plan: plan.into(),
+            seats,
+            trial_until: own.trial_until,
+            changes,
+            restarts: own.restarts.as_deref().map(Box::from),
+        };
         self.check_course(own, &subscription, &path.key("changes"));
         subscription
     }
@@ -187,7 +197,7 @@ impl Compiler<'_> {
             let is_late = end < change.from || end == change.from && change.cancels != Some(true);
             if is_late && self.hierarchy.is_some() {
                 let message = format!("subscription {id} cannot change on {day}, because it ends on {}", end.date());
-                self.problems.error(&path.key("from"), message, "start a new subscription with a different id");
+                self.problems.error(&path.key("from"), message, "start the subscription again");
             }
             let Ok(at @ 1..) = phases.binary_search_by_key(&change.from, |phase| phase.span.from) else { continue };
             let (before, after) = (&phases[at - 1], &phases[at]);

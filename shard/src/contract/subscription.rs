@@ -72,6 +72,8 @@ pub struct PlanSubscription {
     pub trial_until: Option<Timestamp>,
     /// One a day at most, oldest first.
     pub changes: Vec<Change>,
+    /// The id of the ended subscription that this one starts again.
+    pub restarts: Option<Box<str>>,
 }
 
 /// All that is asked of a subscription on one day.
@@ -100,6 +102,13 @@ impl Change {
 }
 
 impl Subscription {
+    /// The id that calls and lists use.
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
+        let plan = if let SubscribedItem::Plan(plan) = &self.what { Some(plan) } else { None };
+        plan.and_then(|plan| plan.restarts.as_deref()).unwrap_or(self.id.as_str())
+    }
+
     /// The fee that it takes. A later catalogue may have dropped what an earlier one had; then there is none.
     pub fn fee(&self, catalogue: &Catalogue, calendar: &Calendar) -> Option<ScheduledFee> {
         match &self.what {

@@ -41,6 +41,14 @@ pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<
             let detail = "this command is internal to the shard leader and cannot be requested by a caller";
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
+        if let Command::Audited { command, .. } = command
+            && !matches!(
+                **command,
+                Command::ChangeCustomer(_) | Command::AmendContract { .. } | Command::Enrol(_) | Command::Books(_)
+            )
+        {
+            return Err(Refusal::new(Reason::Malformed, "this command cannot have an audit record"));
+        }
         check_one(command.unconditional(), supports)
     })
 }
@@ -67,7 +75,9 @@ fn is_leaders_own(command: &Command) -> bool {
 }
 
 fn check_enrolments(commands: &[Command]) -> Result<(), Refusal> {
-    let all = commands.iter().filter_map(|command| if let Command::Enrol(own) = command { Some(own) } else { None });
+    let all = commands
+        .iter()
+        .filter_map(|command| if let Command::Enrol(own) = command.unconditional() { Some(own) } else { None });
     let customers: usize = all.clone().map(|own| own.customers.len()).sum();
     if all.clone().count() > ENROLMENTS_MAX || customers > ENROLLED_MAX {
         let detail = format!(

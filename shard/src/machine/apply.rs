@@ -121,6 +121,12 @@ impl State {
                 }
                 Ok(done)
             }
+            Command::ChangeCustomer(change) => self.change_customer(change, effects),
+            Command::Audited { root, record, command } => {
+                let done = self.command(command, generation, effects)?;
+                self.record_call(root, record, &done, effects);
+                Ok(done)
+            }
             Command::Offboard(request) => self.offboard(request, effects),
             Command::TakeOver(request) => self.take_over(request, generation),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
@@ -133,6 +139,7 @@ impl State {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
                 let (version, not_for) = (*version, compiled.not_for.clone());
                 let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
+                self.reschedule();
                 self.activate_catalogue(name, version, effects)
             }
             Command::HoldCatalogue {
@@ -214,6 +221,9 @@ impl State {
             return Done::Unchanged;
         }
         self.machine = version;
+        if version >= THIRD_MACHINE {
+            self.start_packing();
+        }
         self.recount_ids();
         self.resume_halted();
         Done::Changed
@@ -262,6 +272,8 @@ pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::HandOverLevels { root, .. } => {
             vec![root.clone()]
         }
+        Command::ChangeCustomer(change) => vec![change.root.clone()],
+        Command::Audited { command, .. } => roots_of_command(command),
         Command::Offboard(request) => vec![request.root.clone()],
         Command::TakeOver(request) => request.root().cloned().into_iter().collect(),
         Command::Books(command) => command.root().cloned().into_iter().collect(),

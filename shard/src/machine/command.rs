@@ -19,6 +19,7 @@ use crate::billing::invoicing::kind::Cause;
 use crate::billing::sales::Sale;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
+use crate::contract::changes::request::CustomerChange;
 use crate::placement::SlotRange;
 use crate::pricing::waves::WaveChange;
 use crate::usage::id_runs::IdFindings;
@@ -123,9 +124,14 @@ pub enum Command {
     ExpireIds { before: Timestamp },
     /// Gives slots the invoice numbers that the metadata group has reserved for their agreed bills.
     GrantNumbers(Reservations),
-    /// Executes `PutHierarchy`, `PutContract`, `AmendContract` or `UpdateProfile` only if the customer has one of the
+    /// Executes `PutHierarchy`, `PutContract` or `UpdateProfile` only if the customer has one of the
     /// comma-separated [ETags](super::etags). From machine version 3 on.
     IfMatch { root: AccountId, etags: String, command: Box<Command> },
+    /// Changes a subscription or a grant. It replaces `AmendContract` from machine version 3 on.
+    ChangeCustomer(Box<CustomerChange>),
+    /// Executes a call's command. If that changes the customer, its slot's audit log gets `record`, the members of a
+    /// JSON object. From machine version 3 on.
+    Audited { root: AccountId, record: String, command: Box<Command> },
 }
 
 impl Command {
@@ -138,10 +144,10 @@ impl Command {
         }
     }
 
-    /// The command without its condition.
+    /// The command without its condition and its audit record.
     #[doc(hidden)]
     pub fn unconditional(&self) -> &Command {
-        if let Command::IfMatch { command, .. } = self { command } else { self }
+        if let Command::IfMatch { command, .. } | Command::Audited { command, .. } = self { command } else { self }
     }
 }
 
@@ -511,6 +517,8 @@ pub enum Effect {
     CatalogueActivated { name: CatalogueName, version: u64, hash: Hash },
     /// Freeze here, hash, report.
     Digest { index: u64 },
+    /// The entry of a top-up has issued its invoice.
+    TopUpInvoiced,
 }
 
 /// A part of an entry that panicked and was undone.

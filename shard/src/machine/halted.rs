@@ -125,7 +125,7 @@ impl State {
     pub(super) fn resume_halted(&mut self) {
         self.retry_unbillable(|_| true);
         for live in self.slots.iter_mut().flatten() {
-            let halted = live.data.roots.exceptions().filter(|(_, row)| row.halted.is_some());
+            let halted = live.data.roots.unpacked().filter(|(_, row)| row.halted.is_some());
             let halted: Vec<u32> = halted.map(|(number, _)| number).collect();
             if !halted.is_empty() {
                 live.thaw();
@@ -162,7 +162,7 @@ fn words(panic: &(dyn Any + Send)) -> String {
 impl View {
     /// Halted hierarchies, with the entries at which they were.
     pub fn halted(&self) -> Vec<(Slot, AccountId, u64)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| (slot.slot, row)));
+        let rows = self.slots.values().flat_map(|slot| slot.roots.unpacked().map(|(_, row)| (slot.slot, row)));
         rows.filter_map(|(slot, row)| Some((slot, row.hierarchy.root.clone(), row.halted?))).collect()
     }
 }
@@ -170,7 +170,7 @@ impl View {
 impl View {
     /// Cycles whose bills could not be made, with the reasons.
     pub fn unbillable(&self) -> Vec<(AccountId, CycleId, String)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| row));
+        let rows = self.slots.values().flat_map(|slot| slot.roots.unpacked().map(|(_, row)| row));
         let of = |row: &RootRow| {
             let own = row.cycles.unbillable.iter();
             own.map(|(cycle, own)| (row.hierarchy.root.clone(), *cycle, own.reason.clone())).collect::<Vec<_>>()

@@ -2,6 +2,7 @@
 //! the state, its views and snapshots.
 
 // One folder for each subject. Public modules keep the paths they were released with.
+mod changes;
 mod customers;
 mod encoding;
 mod invoicing;
@@ -39,5 +40,7 @@ pub mod totals;
 #[cfg(test)]
 mod halted_test;
 
+#[doc(hidden)]
+pub use changes::proposal;
 #[doc(hidden)]
 pub use invoicing::wallets;

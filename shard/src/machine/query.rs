@@ -270,7 +270,7 @@ impl View {
 
     /// The roots that are no plain customers, by slot.
     pub fn exceptions(&self) -> impl Iterator<Item = &Root> {
-        self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(number, _)| &slot.roots[number]))
+        self.slots.values().flat_map(|slot| slot.roots.not_plain().map(|(_, root)| root))
     }
 
     /// Whether a cycle of a hierarchy was closed while it was a plain customer.

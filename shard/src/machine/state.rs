@@ -1,7 +1,7 @@
 //! State: the tables of one shard, by slot, and nothing that could be computed from them except look-ups. What changes
 //! them lives in [`super::apply`] and the files that it calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 pub use super::command::CatalogueVersion;
@@ -12,6 +12,8 @@ use super::customers::roots::Roots;
 use super::encoding::wire_state;
 use super::invoicing::timetable::Timetable;
 use super::metering::epochs::Epochs;
+pub use super::metering::meter_row::MeterRow;
+pub(super) use super::metering::meter_row::join_of;
 use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
@@ -20,8 +22,9 @@ use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::calendar::Calendar;
 pub use crate::base::formats::MACHINE_VERSION;
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
+use crate::base::id::{AccountId, CatalogueName, ProducerId, ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
@@ -30,15 +33,11 @@ use crate::books::storage::slot_books::SlotBooks;
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
-use crate::pricing::document_record::EachRecord;
-use crate::pricing::meter_versions::MeterChange;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
 use crate::usage::id_runs::IdRuns;
 use crate::usage::id_shares::IdShares;
 use crate::usage::last_totals::LastTotals;
-use crate::usage::observation::Join;
 use crate::usage::recent_ids::QueueSizes;
 use crate::usage::series::{SeriesIndex, SeriesTable};
 
@@ -46,7 +45,7 @@ use crate::usage::series::{SeriesIndex, SeriesTable};
 pub const CATALOGUES_MAX: usize = 1_000;
 /// Versions of one catalogue: more than twenty years of one a week.
 pub const CATALOGUE_VERSIONS_MAX: usize = 1_200;
-/// Versions of one contract.
+/// Versions of one contract, without those that calls have made.
 pub const CONTRACT_VERSIONS_MAX: usize = 1_200;
 /// Bytes of one contract's document: every fold reads it.
 pub const CONTRACT_BYTES_MAX: usize = 1 << 20;
@@ -74,73 +73,6 @@ pub struct Identity {
     pub epoch: u64,
     /// Memory for ids, at [`crate::usage::ids::ID_BYTES`] each.
     pub ids_bytes_max: u64,
-}
-
-/// What a slot knows of a meter that has series in it.
-#[derive(Clone, Debug)]
-pub struct MeterRow {
-    /// Number of the catalogue in the slot.
-    pub catalogue: u16,
-    pub id: MeterId,
-    pub scale: u32,
-    /// The bucket of the newest version; see [`MeterRow::bucket_in`].
-    pub bucket: Bucket,
-    /// The changes between its versions, oldest first.
-    pub changes: Vec<MeterChange>,
-    pub aggregation: Aggregation,
-    /// Of a level alone.
-    pub level: LevelDocument,
-    pub of_amount: bool,
-    pub keeps_records: bool,
-    pub spreads: bool,
-    pub each_record: Option<Arc<EachRecord>>,
-    pub is_signed: bool,
-    /// Ordinal of the first cycle whose catalogue version has it.
-    pub since: u32,
-    /// The smallest of all versions.
-    pub ceiling: i128,
-}
-
-impl MeterRow {
-    /// Whether a record is one add to a month's lot.
-    #[inline]
-    pub fn is_plain(&self) -> bool {
-        self.bucket == Bucket::Month && self.only_adds()
-    }
-
-    /// Whether a record adds its quantity to a counter and does nothing else.
-    #[inline]
-    pub(super) fn only_adds(&self) -> bool {
-        self.aggregation == Aggregation::Sum && !(self.of_amount | self.keeps_records | self.each_record.is_some())
-    }
-
-    /// Whether a cycle's counter is a sum and a number of records, and nothing else.
-    pub fn is_month_sum(&self) -> bool {
-        let is_sum = matches!(self.aggregation, Aggregation::Sum | Aggregation::Count);
-        let has_sizes = self.each_record.as_ref().is_some_and(|own| !own.sizes.is_empty());
-        is_sum && self.bucket == Bucket::Month && !self.keeps_records && !has_sizes
-    }
-
-    /// Whether it counts a level that a cycle goes on with where the one before ended.
-    pub fn is_carried(&self) -> bool {
-        self.aggregation == Aggregation::TimeWeighted && self.level.carry
-    }
-
-    /// How what it keeps beside a sum joins; `None` where it keeps nothing.
-    pub fn join(&self) -> Option<Join> {
-        join_of(self.aggregation, self.level.records, self.keeps_records)
-    }
-}
-
-/// How what a meter keeps beside a sum joins; `None` where it keeps nothing.
-pub(super) fn join_of(aggregation: Aggregation, level: LevelRecords, keeps_records: bool) -> Option<Join> {
-    match aggregation {
-        Aggregation::Sum if keeps_records => Some(Join::Collect),
-        Aggregation::Sum | Aggregation::Count | Aggregation::Maximum | Aggregation::Percentile95 => None,
-        Aggregation::TimeWeighted if level == LevelRecords::Level => Some(Join::Latest),
-        Aggregation::Latest => Some(Join::Latest),
-        Aggregation::TimeWeighted | Aggregation::Unique => Some(Join::Add),
-    }
 }
 
 /// A producer at home.
@@ -383,6 +315,15 @@ impl LiveSlot {
         }
     }
 
+    /// Packs a customer if it can be. The slot keeps its hash.
+    pub fn pack(&mut self, number: u32) {
+        let hash = self.frozen.take().and_then(|copy| copy.hash.get().copied());
+        self.data.roots.pack(number);
+        if let Some(hash) = hash {
+            self.freeze().hash.get_or_init(|| hash);
+        }
+    }
+
     /// Whether nothing was written since that copy was made.
     pub fn is_still(&self, copy: &Arc<SlotData>) -> bool {
         self.frozen.as_ref().is_some_and(|frozen| Arc::ptr_eq(frozen, copy))
@@ -391,6 +332,16 @@ impl LiveSlot {
     pub fn freeze(&mut self) -> Arc<SlotData> {
         self.frozen.get_or_insert_with(|| Arc::new(self.data.freeze())).clone()
     }
+}
+
+/// The customers that wait to be packed, by slot and number.
+#[derive(Debug, Default)]
+pub(super) struct PackingQueue {
+    /// Those of the previous period.
+    pub used: BTreeSet<(Slot, u32)>,
+    pub idle: Vec<(Slot, u32)>,
+    /// How many more customers a check for due work may unpack.
+    pub budget: Option<usize>,
 }
 
 /// One shard.
@@ -431,6 +382,8 @@ pub struct State {
     pub(super) due_from: (u16, u32),
     /// Lets slots share equal profiles. Not part of the state proper.
     pub(super) profiles: Profiles,
+    /// Not part of the state proper.
+    pub(super) packing: PackingQueue,
     /// While a command is applied: the plain customer that it made an exception of, as it was, with its number.
     pub(super) promoted: Option<(u32, PlainRoot)>,
     /// By slot number; absent until first written.
@@ -462,6 +415,7 @@ impl State {
             fault: None,
             due_from: (0, 0),
             profiles: Profiles::default(),
+            packing: PackingQueue::default(),
             promoted: None,
             slots: (0..SLOTS).map(|_| None).collect(),
         }
@@ -518,7 +472,7 @@ impl State {
         self.check_owned(slot)?;
         let data = self.slots[usize::from(slot.0)].as_ref().map(|live| &live.data);
         // Plain customers have the default, so a slot with no others needs no lookup.
-        let data = data.filter(|data| data.roots.exceptions().next().is_some());
+        let data = data.filter(|data| data.roots.not_plain().next().is_some());
         let calendar = data.and_then(|data| Some(data.roots[data.roots.number_of(root)?].calendar()));
         Ok(calendar.filter(|own| !own.is_default()))
     }
@@ -533,7 +487,10 @@ impl State {
         self.check_owned(slot)?;
         let entry = self.slots.get_mut(usize::from(slot.0));
         let entry = entry.expect("an owned slot is one of all slots");
-        let live = entry.get_or_insert_with(|| Box::new(LiveSlot::new(SlotData::new(slot, generation.max(1)))));
+        let live = entry.get_or_insert_with(|| {
+            let roots = Roots::new(self.machine >= THIRD_MACHINE);
+            Box::new(LiveSlot::new(SlotData { roots, ..SlotData::new(slot, generation.max(1)) }))
+        });
         live.thaw();
         Ok(live)
     }
@@ -567,7 +524,8 @@ impl State {
     }
 
     /// Compiled versions of everything that is in use, so that applying never has to stop half way.
-    pub(super) fn load(&mut self, blobs: &dyn Blobs) -> Result<(), Halt> {
+    #[doc(hidden)]
+    pub fn load(&mut self, blobs: &dyn Blobs) -> Result<(), Halt> {
         if self.is_loaded {
             return Ok(());
         }

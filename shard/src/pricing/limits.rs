@@ -55,7 +55,7 @@ pub const PLAN_DAYS_MAX: u32 = 3_660;
 /// Months that a plan or a discount lasts, and periods that units are carried over: each is looked at in every fold.
 pub const PLAN_PERIODS_MAX: u32 = 120;
 
-/// Changes of one subscription: one a day for three years.
+/// Changes of one subscription before machine version 3.
 pub const SUBSCRIPTION_CHANGES_MAX: usize = 1_100;
 
 /// Clauses of a contract: the largest known have hundreds; each costs a pass over a bill's lines.

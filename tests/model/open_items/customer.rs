@@ -9,12 +9,14 @@ use reckoner_render::invoice::issued::Invoice;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, postings};
-use reckoner_shard::billing::codec::{body_hash, encode};
+use reckoner_shard::billing::codec::{body_hash, decode, encode};
 use reckoner_shard::billing::cycle::BillHash;
 use reckoner_shard::billing::kind::{Cause, Refund, Void};
 use reckoner_shard::billing::refund::refund_under;
+use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::machine::amendment::SubscriptionRequest;
 use reckoner_shard::machine::billing_runs::UsageSelection;
@@ -133,12 +135,9 @@ impl Customer {
             fields["settle"] = json!("time");
             SubscriptionRequest::Change(id.to_owned(), read(&fields))
         };
-        let Ok(amendment) = self.view().amend(&root(), &request, &self.machine.store) else { return false };
-        self.machine.done(Command::AmendContract {
-            document: amendment.document,
-            replaces: amendment.replaces,
-            event: None,
-        });
+        if self.change(ChangeRequest::Subscription(request)).is_err() {
+            return false;
+        }
         self.run(self.cycle(), Cause::Purchases);
         true
     }
@@ -152,9 +151,10 @@ impl Customer {
     /// Returns the sum of its invoices.
     pub fn top_up(&mut self, amount: &str) -> Money {
         self.run(self.cycle(), Cause::Purchases);
-        let id = self.record(format!("top-up of {amount}"));
+        let (id, before) = (self.record(format!("top-up of {amount}")), self.total());
         self.amend(&GrantRequest::TopUp { id, prepayment: None, amount: amount.parse().unwrap(), is_automatic: false });
-        self.run(self.cycle(), Cause::Purchases)
+        self.run(self.cycle(), Cause::Purchases);
+        Money(self.total().0 - before.0)
     }
 
     /// The sum of all credits and prepayments that are left.
@@ -237,10 +237,23 @@ impl Customer {
     }
 
     fn amend(&mut self, request: &GrantRequest) {
-        let (view, (_, documents)) = (self.view(), self.source(self.cycle()));
-        let (amendment, _) =
-            view.grant_after(&root(), (request, &documents), self.cycle(), &self.machine.store).unwrap();
-        self.machine.done(view.grant_command(amendment).unwrap());
+        self.change(ChangeRequest::Grant(request.clone())).unwrap();
+    }
+
+    fn change(&mut self, request: ChangeRequest) -> Result<(), Refusal> {
+        let (view, cycle) = (self.view(), self.cycle());
+        let documents = self.bodies(view.cycles(&root())?.balance_documents(cycle).map(|(_, bill)| bill.body_hash));
+        let proposal = view.propose(&root(), (request, &documents), cycle, &self.machine.store)?;
+        let Some(command) = proposal.command() else { return Ok(()) };
+        self.machine.done(command);
+
+        let (cycles, index) = (self.view().cycles(&root())?, self.machine.state.index());
+        if cycles.run.is_some() {
+            self.bill(cycle);
+        } else if let Some(issued) = cycles.off_cycle.last().filter(|issued| issued.run.index == index) {
+            self.book(decode(&self.machine.contents[&issued.bills[0].body_hash]).unwrap());
+        }
+        Ok(())
     }
 
     fn bodies(&self, hashes: impl IntoIterator<Item = Hash>) -> Vec<BillBody> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::billing::BillingClerk;
 use super::changes;
 use super::terms::Terms;
+use super::wallet::Wallet;
 use crate::world::World;
 
 /// The name of its machine.
@@ -27,7 +28,9 @@ async fn run(world: &World) -> turmoil::Result {
     let mut billing = BillingClerk::new(client.clone(), world.random(NUMBER + 1));
     let mut history: Vec<Terms> = Vec::new();
     changes::set_up(&client, CYCLES[0].parse()?).await?;
+    let mut wallet = Wallet::open(&client, CYCLES[0].parse()?).await?;
     for cycle in CYCLES {
+        wallet.top_up(world, &mut random).await?;
         let terms = Terms::draw(cycle.parse()?, history.last(), &mut random);
         changes::make_at_once(world, &terms, &mut random).await?;
         changes::check_in_force(&client, &terms).await?;
@@ -40,5 +43,6 @@ async fn run(world: &World) -> turmoil::Result {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     changes::check_no_trace(world, &client).await?;
+    wallet.check(&client).await?;
     billing.check_bills(world).await
 }

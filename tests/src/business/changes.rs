@@ -29,7 +29,7 @@ const GHOST: &str = "ghost";
 
 const WAIT_MS: u32 = 1_000;
 
-fn catalogue(name: &str, effective: CycleId) -> Value {
+pub fn catalogue(name: &str, effective: CycleId) -> Value {
     let sku = |id| json!({ "id": id, "match": { "usage_type": id }, "unit": id, "rate": FIRST_RATE.to_string() });
     json!({
         "kind": "Catalogue", "name": name, "currency": "EUR", "effective": effective,
@@ -91,7 +91,7 @@ async fn finish(expected: &str, call: impl AsyncFn() -> Result<JobReply, Error>)
     }
 }
 
-async fn submit(client: &Client, job: String, documents: Vec<Value>, expected: &str) -> turmoil::Result {
+pub async fn submit(client: &Client, job: String, documents: Vec<Value>, expected: &str) -> turmoil::Result {
     let documents = documents.iter().map(|json| document(json["kind"].as_str().unwrap_or_default(), json.clone()));
     let request = SubmitRequest { job, documents: documents.collect(), wait_ms: WAIT_MS };
     finish(expected, async || client.submit(request.clone()).await).await

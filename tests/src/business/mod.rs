@@ -8,3 +8,4 @@ pub(crate) mod actor;
 mod billing;
 mod changes;
 pub(crate) mod terms;
+mod wallet;

@@ -109,6 +109,10 @@ pub enum AuditCommand {
         /// Export only entries after this entry number, so that you can append them to an earlier export
         #[arg(long, default_value_t = 0, value_name = "N")]
         after: u64,
+        /// Export the records of sign-ups, subscription changes, grants and top-ups from this day or time on. Defaults
+        /// to the time of entry N
+        #[arg(long, value_name = "TIME")]
+        since: Option<Timestamp>,
     },
     /// Check an exported audit log for changed or removed lines, without contacting the cluster
     Verify {
@@ -245,7 +249,7 @@ fn show(tokens: &[Token], out: &Out) {
 /// Runs `audit ...`.
 pub async fn audit(command: AuditCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match command {
-        AuditCommand::Export { after } => export(after, globals, out).await,
+        AuditCommand::Export { after, since } => super::audit_export::run((after, since), globals, out).await,
         AuditCommand::Verify { file, from } => {
             let input = Input::open(&file)?;
             let text = input.to_text()?;
@@ -258,33 +262,6 @@ pub async fn audit(command: AuditCommand, globals: &Globals, out: &Out) -> Resul
                 }
             }
             Ok(Exit::Ok)
-        }
-    }
-}
-
-async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (client, mut exit) = (globals.connect().await?, Exit::Ok);
-    loop {
-        let page = client.audit(after).await?;
-        let Some(last) = page.lines.last() else { return Ok(exit) };
-        if after > 0 && page.first > after + 1 {
-            out.warn(&format!(
-                "audit log entries {} to {} are missing from this export because the cluster no longer retains them; \
-                 export the audit log more often",
-                after + 1,
-                page.first - 1
-            ));
-            exit = Exit::Degraded;
-        }
-        writeln!(std::io::stdout(), "{}", page.lines.join("\n")).map_err(|error| Error::invalid(error.to_string()))?;
-        after = page.first + page.lines.len() as u64 - 1;
-        if after >= page.newest {
-            out.say(&format!(
-                "the head hash is {} (the hash of the last entry, number {after}); store it separately from the export \
-                 so that you can detect tampering",
-                audit::link(last)
-            ));
-            return Ok(exit);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Commands for operators: access, backup, nodes and shards.
 
 pub mod access;
+mod audit_export;
 pub mod backup;
 pub mod checks;
 pub mod cluster;

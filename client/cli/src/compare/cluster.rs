@@ -98,7 +98,7 @@ async fn read(reader: &InvoiceReader, cycle: CycleId, part: CustomerBills) -> Re
                 Err(error) if error.reason() == Some(Reason::NotFound) => Vec::new(),
                 read => read?,
             };
-        (client.documents(&customer, None).await?.hierarchy, issued)
+        (client.recent_documents(&customer).await?.hierarchy, issued)
     } else {
         (part.hierarchy.clone(), reader.of_part(&customer, part).await?)
     };

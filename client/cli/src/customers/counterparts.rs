@@ -90,7 +90,7 @@ async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<F
             Some(hierarchy) if catalogues.get(&hierarchy.catalogue).is_some_and(Option::is_none) => continue,
             Some(hierarchy) => hierarchy.clone(),
             None => {
-                let Some(reply) = found(client.documents(&contract.root, None).await)? else { continue };
+                let Some(reply) = found(client.recent_documents(&contract.root).await)? else { continue };
                 let stored = reply.contracts.last().and_then(|own| ContractDocument::from_json(&own.json).ok());
                 if let Some(name) = stored.and_then(|own| own.extends).filter(|_| contract.extends.is_none()) {
                     findings.push(placed.finding(&leaves_shared_contract(&name)));

@@ -197,7 +197,7 @@ async fn row(stated: &Document, file: &str, client: &Client) -> Result<Row, Erro
             (known, serde_json::to_value(document))
         }
         Document::Hierarchy(document) => {
-            let reply = found(client.documents(&document.root, None).await)?;
+            let reply = found(client.recent_documents(&document.root).await)?;
             let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
             let own = as_stored(document, known.as_deref());
             (
@@ -206,7 +206,7 @@ async fn row(stated: &Document, file: &str, client: &Client) -> Result<Row, Erro
             )
         }
         Document::Contract(document) => {
-            let reply = found(client.documents(&document.root, None).await)?;
+            let reply = found(client.recent_documents(&document.root).await)?;
             let versions = reply.map(|reply| reply.contracts).unwrap_or_default();
             let known = contract(&versions, document.effective)?;
             let stored =

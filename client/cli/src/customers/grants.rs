@@ -1,9 +1,10 @@
-//! `customers credit`, `coupon`, `top-up` and `auto-top-up`.
+//! `customers credit`, `coupon`, `end-grant`, `top-up` and `auto-top-up`.
 
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
+    EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest, SetAutoTopUpRequestV2,
+    StopAutoTopUpRequest, TopUpRequest, TopUpRequestV2,
 };
 use serde_json::json;
 
@@ -54,6 +55,9 @@ pub enum GrantCommand {
         /// Amount to add, in the catalogue's currency
         #[arg(long)]
         amount: String,
+        /// Charge the payer's card first, and add the amount only if the payment succeeds
+        #[arg(long)]
+        after_payment: bool,
     },
     /// Make a customer's prepayment top itself up whenever its balance is low
     AutoTopUp {
@@ -71,6 +75,20 @@ pub enum GrantCommand {
         /// Stop the automatic top-ups
         #[arg(long, conflicts_with_all = ["amount", "below", "limit"])]
         stop: bool,
+        /// Charge the payer's card first, and add each top-up only if its payment succeeds
+        #[arg(long, conflicts_with = "stop")]
+        after_payment: bool,
+    },
+    /// End a credit or a coupon
+    EndGrant {
+        /// Customer ID, which is the ID of the customer's root account
+        customer: String,
+        /// ID of the credit or the coupon
+        #[arg(long)]
+        id: String,
+        /// First billing cycle without the grant, such as 2026-10. Defaults to the next cycle
+        #[arg(long, value_name = "CYCLE")]
+        until: Option<String>,
     },
 }
 
@@ -116,20 +134,32 @@ pub async fn run(command: GrantCommand, globals: &Globals, out: &Out) -> Result<
             let request = GrantCouponRequest { customer, id, percent, amount, text, effective, months, forever };
             ("granted coupon", client.grant_coupon(request).await?)
         }
-        GrantCommand::TopUp { target: PrepaymentArguments { customer, prepayment }, id, amount } => {
-            let request = TopUpRequest { customer, id, amount, prepayment: field(prepayment) };
-            ("topped up prepayment", client.top_up(request).await?)
+        GrantCommand::EndGrant { customer, id, until } => {
+            ("ended grant", client.end_grant(EndGrantRequest { customer, id, until: field(until) }).await?)
+        }
+        GrantCommand::TopUp { target: PrepaymentArguments { customer, prepayment }, id, amount, after_payment } => {
+            let mut request =
+                TopUpRequestV2::from(TopUpRequest { customer, id, amount, prepayment: field(prepayment) });
+            request.after_payment = after_payment;
+            ("topped up prepayment", client.top_up_v2(request).await?)
         }
         GrantCommand::AutoTopUp { target: PrepaymentArguments { customer, prepayment }, stop: true, .. } => {
             let request = StopAutoTopUpRequest { customer, prepayment: field(prepayment) };
             ("stopped automatic top-ups of prepayment", client.stop_auto_top_up(request).await?)
         }
         GrantCommand::AutoTopUp {
-            target: PrepaymentArguments { customer, prepayment }, amount, below, limit, ..
+            target: PrepaymentArguments { customer, prepayment },
+            amount,
+            below,
+            limit,
+            after_payment,
+            ..
         } => {
             let [amount, below, prepayment] = [amount, below, prepayment].map(field);
-            let request = SetAutoTopUpRequest { customer, amount, below, limit, prepayment };
-            ("set automatic top-ups of prepayment", client.set_auto_top_up(request).await?)
+            let mut request =
+                SetAutoTopUpRequestV2::from(SetAutoTopUpRequest { customer, amount, below, limit, prepayment });
+            request.after_payment = after_payment;
+            ("set automatic top-ups of prepayment", client.set_auto_top_up_v2(request).await?)
         }
     };
     show(action, &reply, out);
@@ -146,6 +176,12 @@ fn show(action: &str, reply: &GrantReply, out: &Out) {
     }
     if verdict == "same" {
         return out.line(&format!("already {action} {clause}; nothing was changed"));
+    }
+    if verdict == "waiting" {
+        return out.line(&format!("the top-up of prepayment {clause} is waiting for its payment"));
+    }
+    if effective.is_empty() {
+        return out.line(&format!("{action} {clause}, which applies to no cycle now"));
     }
     let amount = amount.as_ref().map(|amount| format!("amount {amount}, ")).unwrap_or_default();
     let end = if until.is_empty() { "with no end".to_owned() } else { format!("until the start of {until}") };

@@ -178,7 +178,7 @@ async fn list(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, 
 
 /// Each subscription is one line of JSON, which YAML reads too.
 async fn as_written(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, Error> {
-    let contract = client.documents(customer, None).await?.contracts.pop();
+    let contract = client.recent_documents(customer).await?.contracts.pop();
     let contract = contract.map(|own| ContractDocument::from_json(&own.json)).transpose();
     let contract = contract
         .map_err(|error| Error::invalid(format!("cannot read the contract returned by the cluster: {error}")))?;

@@ -80,7 +80,7 @@ async fn customer_file(state: CustomerState<'_>) -> Result<CustomerFile, Error> 
         state.open_cycle().await?.ok_or_else(|| Error::invalid(format!("customer '{customer}' does not exist")))?;
     let hierarchy = state.hierarchy(Some(open)).await?;
     let raw = |json: &[u8]| serde_json::from_slice::<Box<RawValue>>(json).map_err(unreadable);
-    let contracts = client.documents(customer, None).await?.contracts;
+    let contracts = client.recent_documents(customer).await?.contracts;
     let contracts = contracts.iter().map(|own| Ok((own.effective.parse().map_err(unreadable)?, raw(&own.json)?)));
 
     let mut bill_counts: BTreeMap<String, u32> = BTreeMap::new();

@@ -64,7 +64,7 @@ impl<'a> Rebuild<'a> {
         let mut rebuild =
             Rebuild { state, open: state.open_cycle().await?, hierarchy: None, contracts: BTreeMap::new() };
         if rebuild.open.is_some() {
-            let documents = client.documents(customer, None).await?;
+            let documents = client.recent_documents(customer).await?;
             rebuild.hierarchy = HierarchyDocument::from_json(&documents.hierarchy).ok();
             let versions =
                 documents.contracts.iter().filter_map(|own| Some((own.effective.parse().ok()?, own.json.to_vec())));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_sdk::error::Error;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
@@ -216,7 +217,12 @@ impl Bundle {
             let (at, terms @ (kind, ..)) = run;
             let earlier = (0..bodies.len()).filter(|index| self.issued_at(*index) < at);
             let earlier: Vec<BillBody> = earlier.map(|index| bodies[index].clone()).collect();
-            for body in self.bills(self.documents(), (&earlier, voids.get(&at).map_or(&[], Vec::as_slice)), terms)? {
+            let mut computed = self.top_up_invoices(&earlier, terms, voids)?;
+            if !computed.iter().any(|invoice| bodies.contains(invoice)) {
+                computed =
+                    self.bills(self.documents(), (&earlier, voids.get(&at).map_or(&[], Vec::as_slice)), terms)?;
+            }
+            for body in computed {
                 let is_wanted = match last.get(&body.payer) {
                     Some(index) => run_of(*index) == run,
                     None => is_of_all && !kind.is_early(),
@@ -227,6 +233,23 @@ impl Bundle {
             }
         }
         Ok(made)
+    }
+
+    /// The invoices of a run, if that was for a top-up. They name only the latest bills, so each of the others must be
+    /// named by one in between.
+    fn top_up_invoices(&self, earlier: &[BillBody], terms: RunTerms, voids: &Voids) -> Result<Vec<BillBody>, Error> {
+        if !matches!(terms, (Kind::Purchase, _, THIRD_MACHINE.., _)) {
+            return Ok(Vec::new());
+        }
+        let invoices = self.source(self.documents(), terms)?.top_up_invoices(earlier).unwrap_or_default();
+        let all = earlier.iter().chain(&invoices).chain(voids.values().flatten());
+        let named =
+            BTreeSet::from_iter(all.flat_map(|bill| &bill.difference).flat_map(|difference| &difference.earlier));
+        let is_its_bill =
+            |bill: &&BillBody| bill.refund.is_none() && invoices.iter().any(|invoice| invoice.payer == bill.payer);
+        let is_whole =
+            earlier.iter().filter(is_its_bill).all(|bill| named.contains(&codec::body_hash(&codec::encode(bill))));
+        Ok(if is_whole { invoices } else { Vec::new() })
     }
 }
 

@@ -1114,6 +1114,14 @@ class AuditReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CustomerAuditReply:
+    """One page of audit records."""
+
+    lines: list[str]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Balance:
     """A payer's balance in one currency."""
 
@@ -1612,15 +1620,19 @@ class Api:
         cycle. Roles: billing."""
         return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/coupons", {"customer": customer}, {}, {"id": id, "percent": percent, "amount": amount, "text": text, "effective": effective, "months": months, "forever": forever}))
 
-    def amendments_top_up(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, prepayment: str | None = None) -> GrantReply:
+    def amendments_end_grant(self, customer: str | int, id: str | int, *, until: str | None = None) -> GrantReply:
+        """Ends a credit or a coupon. Roles: billing."""
+        return decode(GrantReply, self._call("DELETE", "/v1/customers/{customer}/grants/{id}", {"customer": customer, "id": id}, {"until": until}))
+
+    def amendments_top_up(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, prepayment: str | None = None, after_payment: bool | None = None) -> GrantReply:
         """Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
         such a prepayment is billed on a purchase bill. Roles: billing."""
-        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/top-ups", {"customer": customer}, {}, {"id": id, "amount": amount, "prepayment": prepayment}))
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/top-ups", {"customer": customer}, {}, {"id": id, "amount": amount, "prepayment": prepayment, "after_payment": after_payment}))
 
-    def amendments_set_auto_top_up(self, customer: str | int, *, amount: Decimal | None = None, below: Decimal | None = None, limit: int | None = None, prepayment: str | None = None) -> GrantReply:
+    def amendments_set_auto_top_up(self, customer: str | int, *, amount: Decimal | None = None, below: Decimal | None = None, limit: int | None = None, prepayment: str | None = None, after_payment: bool | None = None) -> GrantReply:
         """Makes a prepayment top itself up whenever its balance is low. A customer without a prepayment gets one.
         Roles: billing."""
-        return decode(GrantReply, self._call("PUT", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {}, {"amount": amount, "below": below, "limit": limit, "prepayment": prepayment}))
+        return decode(GrantReply, self._call("PUT", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {}, {"amount": amount, "below": below, "limit": limit, "prepayment": prepayment, "after_payment": after_payment}))
 
     def amendments_stop_auto_top_up(self, customer: str | int, *, prepayment: str | None = None) -> GrantReply:
         """Stops the automatic top-ups of a prepayment. Its balance remains. Roles: billing."""
@@ -1834,10 +1846,10 @@ class Api:
         """Retrieves an account and the hierarchies that it has belonged to. Roles: reader, billing, auditor."""
         return decode(ShowAccountReply, self._call("GET", "/v1/accounts/{account}", {"account": account}, {}))
 
-    def documents_show_documents(self, customer: str | int, *, cycle: str | None = None, as_billed: bool | None = None) -> DocumentsReply:
+    def documents_show_documents(self, customer: str | int, *, cycle: str | None = None, as_billed: bool | None = None, recent: bool | None = None) -> DocumentsReply:
         """Retrieves a customer's hierarchy and contracts as documents that can be applied again. If you specify a
         billing cycle, returns the inputs to that cycle's bills. Roles: reader, billing, auditor."""
-        return decode(DocumentsReply, self._call("GET", "/v1/customers/{customer}/documents", {"customer": customer}, {"cycle": cycle, "as_billed": as_billed}))
+        return decode(DocumentsReply, self._call("GET", "/v1/customers/{customer}/documents", {"customer": customer}, {"cycle": cycle, "as_billed": as_billed, "recent": recent}))
 
     def documents_list_catalogues(self) -> ListCataloguesReply:
         """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
@@ -1946,6 +1958,11 @@ class Api:
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:
         """Lists audit log entries, oldest first. Roles: auditor."""
         return decode(AuditReply, self._call("GET", "/v1/audit", {}, {"after": after, "page_size": page_size}))
+
+    def access_read_customer_audit(self, *, customer: str | None = None, since: datetime | None = None, page_token: str | None = None) -> CustomerAuditReply:
+        """Lists the audit records of sign-ups, subscription changes, grants and top-ups. They are kept with their
+        customers, in one hash chain for each slot. Roles: auditor."""
+        return decode(CustomerAuditReply, self._call("GET", "/v1/audit/customers", {}, {"customer": customer, "since": since, "page_token": page_token}))
 
     def payments_list_payers(self, customer: str | int) -> PayersReply:
         """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments

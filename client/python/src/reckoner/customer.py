@@ -212,16 +212,35 @@ class Customer:
             effective=effective,
         )
 
-    def top_up(self, amount: Number, *, id: str, prepayment: str | None = None) -> GrantReply:
+    def end_grant(self, id: str, *, until: str | None = None) -> GrantReply:
+        """End a credit or a coupon. `until` is the first cycle without it, and defaults to the next one."""
+        return self._api.amendments_end_grant(self.id, id, until=until)
+
+    def top_up(
+        self, amount: Number, *, id: str, prepayment: str | None = None, after_payment: bool = False
+    ) -> GrantReply:
         """Add to the customer's prepayment or sell it a first one, once for each `id`."""
-        return self._api.amendments_top_up(self.id, id=id, amount=decimal_of(amount), prepayment=prepayment)
+        return self._api.amendments_top_up(
+            self.id, id=id, amount=decimal_of(amount), prepayment=prepayment, after_payment=after_payment or None
+        )
 
     def set_auto_top_up(
-        self, amount: Number, *, below: Number, limit: int | None = None, prepayment: str | None = None
+        self,
+        amount: Number,
+        *,
+        below: Number,
+        limit: int | None = None,
+        prepayment: str | None = None,
+        after_payment: bool = False,
     ) -> GrantReply:
         """Buy `amount` whenever the prepaid balance is `below` a threshold, at most `limit` times (5) in a cycle."""
         return self._api.amendments_set_auto_top_up(
-            self.id, amount=decimal_of(amount), below=decimal_of(below), limit=limit, prepayment=prepayment
+            self.id,
+            amount=decimal_of(amount),
+            below=decimal_of(below),
+            limit=limit,
+            prepayment=prepayment,
+            after_payment=after_payment or None,
         )
 
     def stop_auto_top_up(self, *, prepayment: str | None = None) -> GrantReply:

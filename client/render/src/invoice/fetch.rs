@@ -16,6 +16,7 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -124,7 +125,13 @@ impl InvoiceReader {
             return Ok(Vec::new());
         }
 
-        let documents = self.client.documents(customer, None).await?;
+        let mut documents = self.client.recent_documents(customer).await?;
+        let is_listed =
+            |hash: Hash| documents.contracts.iter().flat_map(|text| &text.version).any(|known| known.hash[..] == hash);
+        let of_runs = bills.iter().filter(|bill| bill.kind != Kind::Anniversary.name());
+        if !of_runs.filter_map(|bill| body_of(bill).ok()?.contract?.own_hash()).all(is_listed) {
+            documents = self.client.documents(customer, None).await?;
+        }
         let text = |own: ContractText| Some((own.version?.hash[..].try_into().ok()?, own.json));
         self.read(bills, documents.hierarchy, documents.contracts.into_iter().filter_map(text).collect()).await
     }

@@ -51,4 +51,12 @@ impl Client {
         let request = proto::ReadAuditRequest { after, page_size: 0 };
         self.ask(Target::Any, rpc::access::READ_AUDIT, request).await
     }
+
+    /// A page of the audit records of sign-ups, subscription changes, grants and top-ups.
+    pub async fn customer_audit(
+        &self,
+        request: proto::ReadCustomerAuditRequest,
+    ) -> Result<proto::CustomerAuditReply, Error> {
+        self.ask(Target::Any, rpc::access::READ_CUSTOMER_AUDIT, request).await
+    }
 }

@@ -13,7 +13,7 @@ type Grant = { id: string; amount: string; text: string; effective: string; mont
 
 /** A credit can start in an unclosed month, but not before the newest contract version. */
 async function startMonths({ customer, cycles, first_cycle }: Customer): Promise<string[]> {
-  const { contracts } = await call("Documents.ShowDocuments", { customer });
+  const { contracts } = await call("Documents.ShowDocuments", { customer, recent: true });
   const unclosed = cycles.find(({ state }) => state === "open" || state === "grace")?.cycle ?? thisMonth();
   const first = [unclosed, first_cycle, contracts.at(-1)?.effective ?? ""].sort().at(-1)!;
   const months = [first];
@@ -24,7 +24,7 @@ async function startMonths({ customer, cycles, first_cycle }: Customer): Promise
 /** The call has no dry run. Instead, the credit's first month is priced under the contract with the same clause. */
 async function priceFirstMonth(customer: string, grant: Grant): Promise<Schemas["EffectRow"][]> {
   const { id, amount, effective, stage } = grant;
-  const { contracts } = await call("Documents.ShowDocuments", { customer });
+  const { contracts } = await call("Documents.ShowDocuments", { customer, recent: true });
   const contract: { clauses?: object[] } = Object(
     contracts.at(-1)?.document ?? { kind: "Contract", customer, effective },
   );

@@ -19,6 +19,7 @@ export function Access({ query }: { query: Query }) {
     <Page title="Access">
       {may("Access.ListTokens") && <Tokens />}
       {may("Access.ReadAudit") && <Audit before={Number(query.before)} />}
+      {may("Access.ReadCustomerAudit") && <CustomerAudit />}
     </Page>
   );
 }
@@ -141,37 +142,65 @@ async function readAudit(before: number) {
   };
 }
 
-function Audit({ before }: { before: number }) {
-  const state = useLoad(() => readAudit(before), [before], 5);
+type AuditRecord = { at: string; who: string; call: string; about?: object; result?: string };
+
+function Calls({ label, calls }: { label: string; calls: AuditRecord[] }) {
   const about = (own: object = {}) =>
     Object.entries(own)
       .filter(([, value]) => value && typeof value !== "object")
       .map((pair) => pair.join(" ").slice(0, 40))
       .join(", ");
   return (
+    <Table
+      label={label}
+      rows={calls}
+      least={AUDIT_PAGE}
+      columns={[
+        { name: "Time", as: "wide", cell: (own) => <Time at={own.at} /> },
+        { name: "Caller", as: "prose", cell: (own) => own.who },
+        { name: "Call", as: "prose", cell: (own) => own.call },
+        { name: "Details", as: "prose wide", cell: (own) => about(own.about) },
+        {
+          name: "Result",
+          cell: (own) => (
+            <Badge tone={own.result === "ok" ? "good" : own.result ? "bad" : "warn"}>{own.result ?? "unknown"}</Badge>
+          ),
+        },
+      ]}
+    />
+  );
+}
+
+function CustomerAudit() {
+  const show = async ({ customer }: Record<string, string>) => {
+    const calls: AuditRecord[] = [];
+    let page_token = "";
+    do {
+      const page = await call("Access.ReadCustomerAudit", { customer, page_token });
+      calls.push(...page.lines.map((line) => JSON.parse(line)));
+      page_token = page.next_page_token;
+    } while (page_token);
+    return <Calls label="Changes to the customer" calls={calls.toReversed()} />;
+  };
+  return (
+    <Card title="Sign-ups, plan changes and grants">
+      <Form submit="Show changes" action={show} stays>
+        <Field label="Changed customer">
+          <input name="customer" required />
+        </Field>
+      </Form>
+    </Card>
+  );
+}
+
+function Audit({ before }: { before: number }) {
+  const state = useLoad(() => readAudit(before), [before], 5);
+  return (
     <Card title="Audit log">
       <Loaded state={state}>
         {({ calls, older }) => (
           <>
-            <Table
-              label="Audit log"
-              rows={calls}
-              least={AUDIT_PAGE}
-              columns={[
-                { name: "Time", as: "wide", cell: (own) => <Time at={own.at} /> },
-                { name: "Caller", as: "prose", cell: (own) => own.who },
-                { name: "Call", as: "prose", cell: (own) => own.call },
-                { name: "Details", as: "prose wide", cell: (own) => about(own.about) },
-                {
-                  name: "Result",
-                  cell: (own) => (
-                    <Badge tone={own.result === "ok" ? "good" : own.result ? "bad" : "warn"}>
-                      {own.result ?? "unknown"}
-                    </Badge>
-                  ),
-                },
-              ]}
-            />
+            <Calls label="Audit log" calls={calls} />
             <p class="more">
               {before > 0 && (
                 <a class="button" href={changed({ before: "" })}>

@@ -255,7 +255,7 @@ function Price({ of, pools = [] }: { of: Document; pools?: Document[] }) {
 /** The newest version of a price list or a contract. Plans stay as they are where a price list leaves them out. */
 async function current({ catalogue: name, customer }: Query): Promise<{ before?: Document; etag?: string }> {
   if (customer) {
-    const { contracts, etag } = await call("Documents.ShowDocuments", { customer });
+    const { contracts, etag } = await call("Documents.ShowDocuments", { customer, recent: true });
     const newest = contracts.at(-1)?.document as Document;
     return { before: newest ?? { kind: "Contract", customer, effective: thisMonth(), clauses: [] }, etag };
   }

@@ -114,7 +114,8 @@ pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
     let cut_each = cut.clone();
     let incoming = listener.incoming.map(move |accepted| accepted.map(|io| io.until(cut_each.clone())));
     let closed = close.clone().cancelled_owned();
-    let (routes, reporter) = routes(context, gate);
+    let (routes, reporter, services) = routes(context, gate);
+    context.services.get_or_init(|| Arc::downgrade(&services));
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
@@ -131,6 +132,7 @@ pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
         if let Err(error) = server.await {
             fatal_error.raise(&format!("the server stopped: {error}"));
         }
+        drop(services);
     });
     Server { stopping: context.stopping.clone(), close, cut, task: Mutex::new(Some(task)) }
 }
@@ -146,7 +148,8 @@ async fn tell_health(context: Arc<Context>, reporter: HealthReporter, close: Can
     }
 }
 
-fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
+/// Also returns the services alone, which the HTTP API calls after the gate has admitted a request.
+fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, Arc<Routes>) {
     let (reporter, health) = tonic_health::server::health_reporter();
     let reflection =
         || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(proto::DESCRIPTORS);
@@ -180,6 +183,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
     let routes = routes.add_service(v1alpha.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(PeerService::new(context.host.clone()).into_server());
     let routes = services.into_iter().fold(routes, |routes, service| service.add_to(routes, MESSAGE_LIMITS));
+    let behind_gate = Arc::new(routes.clone().prepare());
 
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
@@ -191,5 +195,5 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         .fallback(guard::nothing_here)
         .layer(from_fn_with_state(HTTP_TIMEOUT, guard::http_timeout));
     let guard = Guard { hosts: Hosts::new(&context.config, &context.address), context: Some(context.clone()) };
-    (Routes::from(guard::everything(all, guard)), reporter)
+    (Routes::from(guard::everything(all, guard)), reporter, behind_gate)
 }

@@ -292,7 +292,7 @@ async fn check_contract(
         Some(catalogue) => Some(catalogue.clone()),
         None => {
             // From whichever node has it.
-            let known = match context.client.documents(&contract.root, None).await {
+            let known = match context.client.recent_documents(&contract.root).await {
                 Ok(known) => Some(known),
                 Err(Error::Refused { code, .. }) if code == Reason::UnknownCustomer.code() => None,
                 Err(error) => return Err(ApiError::unavailable(error.to_string())),

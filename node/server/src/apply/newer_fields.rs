@@ -36,6 +36,8 @@ const THIRD_FIELDS: &[(&str, &str)] = &[
     (r#""keep_included":true"#, "keep_included"),
     (r#""invoiced":[{"#, "grants.invoiced"),
     (r#""sign_up":{"#, "sign_up"),
+    (r#""after_payment":true"#, "auto_top_up.after_payment"),
+    (r#","restarts":""#, "restarts"),
 ];
 
 /// Checks the canonical JSON of some documents.

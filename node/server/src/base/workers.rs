@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::time::Duration;
 
-use reckoner_raft::machine::Workers;
+use reckoner_raft::machine::{InPlaceWorkers, Workers};
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -147,6 +147,14 @@ impl EntryTurns {
     }
 }
 
+/// A job that reads at most this many prices, clauses, counters and lines is too short to delay usage.
+const SHORT_JOB_MAX: usize = 200;
+
+/// The workers for a job of some `size`. A short one runs on the caller's thread, and must not use the disk.
+pub(crate) fn for_size(workers: &dyn Workers, size: usize) -> &dyn Workers {
+    if size <= SHORT_JOB_MAX { &InPlaceWorkers } else { workers }
+}
+
 /// Why a job has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobLost {
@@ -178,8 +186,6 @@ pub async fn run<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use reckoner_raft::machine::InPlaceWorkers;
-
     use super::*;
 
     #[test]

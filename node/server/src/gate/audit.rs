@@ -1,5 +1,5 @@
-//! What is written to the audit log: a call before it is carried out, its result after, and refusals. The chain is made
-//! by the meta group's machine.
+//! Writes the audit log: a call before it is carried out, its result after, and denials. The metadata group chains
+//! these entries. An everyday change to a customer is instead recorded by the log entry that makes it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,6 +11,7 @@ use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
 use reckoner_sdk::proto::Form;
 use reckoner_sdk::task;
 use reckoner_sdk::trust::token::sha256;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Map, Value, json};
@@ -37,6 +38,18 @@ const REFUSALS_MAX: usize = 10;
 const TEXT_MAX: usize = 128;
 const ITEMS_MAX: usize = 4;
 
+/// The handlers of these calls pass their one command through `Caller::audited`.
+const CUSTOMER_CALLS: [&str; 8] = [
+    "Profiles.Create",
+    "Bills.ChangeSubscription",
+    "Amendments.GrantCredit",
+    "Amendments.GrantCoupon",
+    "Amendments.EndGrant",
+    "Amendments.TopUp",
+    "Amendments.SetAutoTopUp",
+    "Amendments.StopAutoTopUp",
+];
+
 /// Changes tokens or the audit log, wherever the meta group is led.
 pub async fn change(context: &Arc<Context>, change: Change) -> Result<Outcome, ApiError> {
     rebalancer::propose(context, Command::Access(AccessChange { change: Some(change) })).await
@@ -50,18 +63,37 @@ pub async fn begin(
     request: &DynamicMessage,
     encoded: Option<&[u8]>,
 ) -> Result<u64, ApiError> {
-    let mut about = json_out::outline(request, ITEMS_MAX);
-    remove_private(&mut about, &request.descriptor());
-    let about = shortened(about.into());
-    let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
-    let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
-    let written = write(context, entry).await.map_err(|error| {
+    begin_with(context, &record_of(caller, call, request, encoded)).await
+}
+
+pub(super) async fn begin_with(context: &Arc<Context>, record: &str) -> Result<u64, ApiError> {
+    let written = write(context, record).await.map_err(|error| {
         ApiError::unavailable(format!(
             "the request was not executed because the audit log cannot be written: {}",
             error.words().1
         ))
     });
     Ok(written?.audit_entry)
+}
+
+/// Whether the customer's shard records a call when it succeeds.
+pub(super) fn is_recorded_by_shard(context: &Context, call: &str) -> bool {
+    CUSTOMER_CALLS.contains(&call) && context.shards.highest_machine() >= THIRD_MACHINE
+}
+
+/// The members of a call's entry.
+pub(super) fn record_of(caller: &Caller, call: &str, request: &DynamicMessage, encoded: Option<&[u8]>) -> String {
+    let mut about = json_out::outline(request, ITEMS_MAX);
+    remove_private(&mut about, &request.descriptor());
+    let about = shortened(about.into());
+    let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
+    let (who, from) = (Value::from(caller.name()), caller.from);
+    format!(r#""who":{who},"from":"{from}","call":{},"about":{about},"request":"{hash}""#, Value::from(call))
+}
+
+fn members(entry: &Value) -> String {
+    let object = entry.to_string();
+    object[1..object.len() - 1].to_owned()
 }
 
 /// Removes private fields at any depth, such as the names in the rows of an import.
@@ -82,7 +114,7 @@ pub async fn end(context: &Arc<Context>, entry: u64, result: &str) {
     let writing = task::spawn(async move {
         for _ in 0..RESULT_TRIES {
             let Some(context) = context.upgrade().filter(|context| !context.stopping.is_cancelled()) else { return };
-            if write(&context, result.clone()).await.is_ok() {
+            if write(&context, &members(&result)).await.is_ok() {
                 return;
             }
             drop(context);
@@ -114,7 +146,7 @@ impl RefusalLog {
             let entry =
                 shortened(json!({ "who": who, "from": from, "call": call, "result": reason, "detail": detail }));
             let context = context.clone();
-            task::spawn(async move { drop(write(&context, entry).await) });
+            task::spawn(async move { drop(write(&context, &members(&entry)).await) });
         }
     }
 }
@@ -122,16 +154,16 @@ impl RefusalLog {
 /// Who a caller is that has not shown it.
 pub const NOBODY: &str = "nobody";
 
-async fn write(context: &Arc<Context>, entry: Value) -> Result<Outcome, ApiError> {
-    let (now, entry) = (caller::now(context).0, entry.to_string());
+async fn write(context: &Arc<Context>, members: &str) -> Result<Outcome, ApiError> {
+    let now = caller::now(context).0;
     let at = Timestamp(now - now % 1_000_000);
-    change(context, Change::Audit(format!("\"at\":\"{at}\",{}", &entry[1..entry.len() - 1]))).await
+    change(context, Change::Audit(format!("\"at\":\"{at}\",{members}"))).await
 }
 
 fn shortened(value: Value) -> Value {
     let says_something = |(_, value): &(String, Value)| *value != "" && *value != json!([]);
     match value {
-        Value::String(text) => text.chars().take(TEXT_MAX).collect::<String>().into(),
+        Value::String(text) if text.len() > TEXT_MAX => text.chars().take(TEXT_MAX).collect::<String>().into(),
         Value::Array(items) => {
             let more =
                 items.len().checked_sub(ITEMS_MAX).filter(|more| *more > 0).map(|more| format!("{more} more").into());

@@ -8,9 +8,11 @@ use axum::http::HeaderMap;
 use futures::StreamExt as _;
 use reckoner_sdk::proto::{Grant, Role, Token};
 use reckoner_shard::account::directory::hide_owners;
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::sales::{COMMISSION, MARKETPLACE, PROCEEDS};
+use reckoner_shard::machine::command::Command;
 use tokio::sync::Semaphore;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Status};
@@ -24,6 +26,9 @@ use crate::routing::context::Context;
 
 /// The header in which a node passes on whose call it makes.
 pub const ON_BEHALF_KEY: &str = "reckoner-caller-bin";
+
+/// The header in which it passes on the call's audit record.
+pub(crate) const AUDIT_RECORD_KEY: &str = "reckoner-audit-bin";
 
 /// Topics that one token watches on a node: a quarter of all.
 pub const CALLER_WATCHES_MAX: usize = 128;
@@ -56,6 +61,8 @@ pub struct Caller {
     pub(super) account: Arc<CallerAccount>,
     /// The ETags of the request's `if-match` header, without quotes and separated by commas.
     pub(super) if_match: String,
+    /// The audit record of the call, if the customer's shard has to write it.
+    pub(super) audit_record: Option<Arc<str>>,
 }
 
 /// What all calls of one token share on this node.
@@ -122,6 +129,23 @@ impl Caller {
     /// Empty if the request has no condition.
     pub(crate) fn if_match(&self) -> &str {
         &self.if_match
+    }
+
+    pub(crate) fn audit_record(&self) -> Option<&str> {
+        self.audit_record.as_deref()
+    }
+
+    /// The call's command for a customer, with its audit record unless the gate has written that.
+    pub(crate) fn audited(&self, root: &AccountId, command: Command) -> Command {
+        match self.audit_record() {
+            Some(record) => Command::Audited { root: root.clone(), record: record.to_owned(), command: command.into() },
+            None => command,
+        }
+    }
+
+    /// The caller as a service sees it when a node passes its admitted call on.
+    pub(crate) fn forwarded(&self) -> Caller {
+        Caller { kind: CallerKind::Node, account: CallerAccount::new(self.token().clone()), ..self.clone() }
     }
 
     /// Emails carry a link to the customer's page, so a token that may not create links must not direct them.

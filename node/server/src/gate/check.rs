@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use tonic::metadata::MetadataMap;
 
 use super::audit::{self, NOBODY, RefusalLog};
-use super::caller::{self, Caller, CallerAccount, CallerKind, ON_BEHALF_KEY};
+use super::caller::{self, AUDIT_RECORD_KEY, Caller, CallerAccount, CallerKind, ON_BEHALF_KEY};
 use super::grant::{ROLES, allows_address};
 use super::jwt::Provider;
 use super::rates::Rate;
@@ -97,8 +97,41 @@ impl Gate {
         request: &DynamicMessage,
         encoded: Option<&[u8]>,
     ) -> Result<Option<u64>, ApiError> {
+        match self.check_request(caller, call, request).await? {
+            true => audit::begin(&self.context, caller, &call.name, request, encoded).await.map(Some),
+            false => Ok(None),
+        }
+    }
+
+    /// [`Gate::admit`], except that the record of a change to a customer travels with the `caller` to the shard.
+    pub(crate) async fn admit_call(
+        &self,
+        caller: &mut Caller,
+        call: &Call,
+        request: &DynamicMessage,
+        encoded: Option<&[u8]>,
+    ) -> Result<Option<u64>, ApiError> {
+        if !audit::is_recorded_by_shard(&self.context, &call.name) {
+            return self.admit(caller, call, request, encoded).await;
+        }
+        if self.check_request(caller, call, request).await? {
+            caller.audit_record = Some(audit::record_of(caller, &call.name, request, encoded).into());
+        }
+        Ok(None)
+    }
+
+    /// [`Gate::leave`] for such a call. A failed one may never have reached its shard, so it is recorded here.
+    pub(crate) async fn leave_call(&self, caller: &Caller, mut entry: Option<u64>, result: &str) {
+        if let Some(record) = caller.audit_record().filter(|_| result != "ok") {
+            entry = timeout(LATEST_TIMEOUT, audit::begin_with(&self.context, record)).await.ok().and_then(Result::ok);
+        }
+        self.leave(entry, result).await;
+    }
+
+    /// Returns whether the request needs an audit record.
+    async fn check_request(&self, caller: &Caller, call: &Call, request: &DynamicMessage) -> Result<bool, ApiError> {
         self.noting(caller, call, check_rule(caller, call))?;
-        let Some(rule) = call.rule.as_ref().filter(|_| caller.kind != CallerKind::Node) else { return Ok(None) };
+        let Some(rule) = call.rule.as_ref().filter(|_| caller.kind != CallerKind::Node) else { return Ok(false) };
         if rule.reach() == Reach::NamedCustomer {
             let customer = request.get_field_by_name("customer");
             let customer = customer.as_ref().and_then(|customer| customer.as_str()).unwrap_or_default();
@@ -106,7 +139,7 @@ impl Gate {
         }
         let is_plan = request.get_field_by_name("plan").is_some_and(|plan| plan.as_bool() == Some(true));
         if !rule.audited || is_plan {
-            return Ok(None);
+            return Ok(false);
         }
 
         caller.take_change()?;
@@ -116,7 +149,7 @@ impl Gate {
             self.learn_latest().await?;
             self.noting(caller, call, caller.check_valid(&self.context))?;
         }
-        audit::begin(&self.context, caller, &call.name, request, encoded).await.map(Some)
+        Ok(true)
     }
 
     /// Writes the result of an admitted request, where it has an entry: `ok` or a reason.
@@ -175,7 +208,9 @@ impl Gate {
                 return Err(ApiError::unauthenticated(format!("the request has no token; {next}")));
             }
         };
-        Ok(Caller { kind, from: peer.address, account, if_match: String::new() })
+        let record = (kind == CallerKind::Node).then(|| binary_header(headers, AUDIT_RECORD_KEY)).flatten();
+        let audit_record = record.map(|bytes| String::from_utf8_lossy(&bytes).into());
+        Ok(Caller { kind, from: peer.address, account, if_match: String::new(), audit_record })
     }
 
     fn account_of_link(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {
@@ -313,9 +348,13 @@ fn on_behalf(headers: &HeaderMap) -> Result<Option<Arc<CallerAccount>>, ApiError
     if !headers.contains_key(ON_BEHALF_KEY) {
         return Ok(None);
     }
-    let bytes = MetadataMap::from_headers(headers.clone()).get_bin(ON_BEHALF_KEY).and_then(|own| own.to_bytes().ok());
-    let token = bytes.and_then(|bytes| Token::decode(bytes).ok());
+    let token = binary_header(headers, ON_BEHALF_KEY).and_then(|bytes| Token::decode(bytes).ok());
     Ok(Some(CallerAccount::new(
         token.ok_or_else(|| ApiError::invalid("the caller identity forwarded by another node cannot be decoded"))?,
     )))
+}
+
+fn binary_header(headers: &HeaderMap, key: &str) -> Option<bytes::Bytes> {
+    headers.get(key)?;
+    MetadataMap::from_headers(headers.clone()).get_bin(key)?.to_bytes().ok()
 }

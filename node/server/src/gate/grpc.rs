@@ -74,7 +74,7 @@ async fn pass(
     }
 
     // The service gets exactly the one message that the gate has seen.
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let unreadable = || {
         ApiError::invalid(format!(
             "the request must be one valid, uncompressed message of at most {MESSAGE_BYTES_MAX} bytes"
@@ -87,10 +87,12 @@ async fn pass(
     }
     let message = DynamicMessage::decode(call.method.input(), frame.slice(FRAME_BYTES..)).map_err(|_| unreadable())?;
 
-    let entry = gate.admit(caller, call, &message, Some(&frame[FRAME_BYTES..])).await?;
+    let mut caller = caller.clone();
+    let entry = gate.admit_call(&mut caller, call, &message, Some(&frame[FRAME_BYTES..])).await?;
     drop(message);
+    parts.extensions.insert(caller.clone());
     let response = next.run(Request::from_parts(parts, Body::from(frame))).await;
-    gate.leave(entry, &result_of(&response)).await;
+    gate.leave_call(&caller, entry, &result_of(&response)).await;
     Ok(response)
 }
 

@@ -1,7 +1,7 @@
 //! Carries a request that the gate has admitted to the service: first on this node, then wherever a redirect points.
 //! So callers of HTTP never hear who leads what.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,14 +10,16 @@ use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_sdk::client::MESSAGE_BYTES_MAX;
 use reckoner_sdk::error::Error;
+use reckoner_sdk::grpc::stub::call_in_process;
 use tokio::time::{Instant, sleep};
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataValue;
+use tonic::service::Routes;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::base::error::UNAVAILABLE_RETRY;
 use crate::contract::calls::Call;
-use crate::gate::caller::{Caller, ON_BEHALF_KEY};
+use crate::gate::caller::{AUDIT_RECORD_KEY, Caller, ON_BEHALF_KEY};
 use crate::peers::calls;
 use crate::routing::context::Context;
 
@@ -79,11 +81,20 @@ async fn send(
     call: &'static Call,
     message: Bytes,
 ) -> Result<Streaming<Bytes>, Status> {
-    let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
     let mut request = Request::new(message);
-    request.metadata_mut().insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
     if !caller.if_match().is_empty() {
         request.metadata_mut().insert("if-match", caller.if_match().parse().expect("it came from a header"));
     }
+    if let Some(services) = context.services.get().and_then(Weak::upgrade).filter(|_| address == context.address) {
+        request.extensions_mut().insert(caller.forwarded());
+        return Ok(call_in_process(Routes::clone(&services), &call.path, request).await?.into_inner());
+    }
+
+    let metadata = request.metadata_mut();
+    metadata.insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
+    if let Some(record) = caller.audit_record() {
+        metadata.insert_bin(AUDIT_RECORD_KEY, MetadataValue::from_bytes(record.as_bytes()));
+    }
+    let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
     Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner())
 }

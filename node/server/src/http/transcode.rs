@@ -50,13 +50,13 @@ pub async fn answer(
 ) -> Result<Response, Problem> {
     let context = &gate.context;
     let (request, wants_csv) = request_of(context, call, route, parts, body).await?;
-    let caller = &caller.with_if_match(&parts.headers)?;
+    let caller = &mut caller.with_if_match(&parts.headers)?;
     check_if_match_supported(context, caller.if_match()).await?;
-    let entry = gate.admit(caller, call, &request, None).await?;
+    let entry = gate.admit_call(caller, call, &request, None).await?;
 
     if call.method.is_server_streaming() {
         let answers = forward::streaming(context, caller, call, &request).await.map_err(Problem::from);
-        gate.leave(entry, result_of(&answers)).await;
+        gate.leave_call(caller, entry, result_of(&answers)).await;
         if call.answers_file() {
             return file(answers?).await;
         }
@@ -67,7 +67,7 @@ pub async fn answer(
         return Ok(event_stream(events));
     }
     let answer = forward::unary(context, caller, call, &request).await.map_err(Problem::from);
-    gate.leave(entry, result_of(&answer)).await;
+    gate.leave_call(caller, entry, result_of(&answer)).await;
     Ok(response_of(parts, &answer?, wants_csv))
 }
 

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
+use reckoner_raft::group::Role;
 use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine, Position};
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
@@ -34,8 +35,9 @@ use tokio::time::Instant;
 use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
-use super::due_work::find_due;
+use super::content_writer;
 pub use super::due_work::{DueNow, DueQuestion};
+use super::due_work::{find_due, pack_idle};
 use super::folds::{Doubt, Folds};
 use super::plain_folds::PlainFolds;
 use super::registry::ReplicaRegistry;
@@ -77,6 +79,8 @@ pub enum Message {
     Inspect(Box<dyn FnOnce(&State) + Send>),
     /// What the state holds.
     Totals { reply: oneshot::Sender<Totals> },
+    /// Pack idle customers, and answer whether more are waiting.
+    Pack { ends_period: bool, reply: oneshot::Sender<bool> },
     /// What is due.
     Due { question: DueQuestion, reply: oneshot::Sender<DueNow> },
 }
@@ -169,7 +173,10 @@ impl Actor for ShardActor {
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
             Message::Inspect(look) => look(&owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
-            Message::Due { question, reply } => drop(reply.send(find_due(&mut owned.state, question))),
+            Message::Pack { ends_period, reply } => drop(reply.send(pack_idle(&mut owned.state, ends_period))),
+            Message::Due { question, reply } => {
+                drop(reply.send(find_due(&mut owned.state, question, &owned.parts.folds)))
+            }
         }
         Ok(())
     }
@@ -229,12 +236,8 @@ impl ActorState {
             tracing::debug!(shard = %self.id, index, bytes, milliseconds = took, "a slow log entry delayed usage");
         }
         self.position = entry.position;
-        let has_contents = applied.effects.iter().any(|effect| matches!(effect, Effect::ContentMade { .. }));
         for effect in applied.effects {
             self.act(effect, cut);
-        }
-        if has_contents {
-            task::spawn(write_contents(self.parts.resources.clone()));
         }
         Ok(applied.outcome.into())
     }
@@ -376,7 +379,7 @@ impl ActorState {
     }
 
     fn act(&mut self, effect: Effect, cut: &mut NewCuts) {
-        if !matches!(effect, Effect::BooksChanged) {
+        if !matches!(effect, Effect::BooksChanged | Effect::ContentMade { .. } | Effect::TopUpInvoiced) {
             self.parts.wake.notify_one();
         }
         match effect {
@@ -393,6 +396,11 @@ impl ActorState {
             }
             Effect::ContentMade { slot, cycle, hash, bytes } => {
                 self.parts.resources.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
+                content_writer::write_soon(&self.parts.resources);
+            }
+            Effect::TopUpInvoiced => {
+                let leads = self.parts.registry.group(self.id).is_some_and(|group| group.status().role == Role::Leader);
+                self.parts.resources.counts.bills.inc_by(leads.into());
             }
             Effect::SlotsVerified { id } => {
                 // Ahead of the decision, so that nothing waits for them then.
@@ -434,6 +442,7 @@ impl ActorState {
 
         // Readers and drivers need the catalogues at once, and the next entry may be hours away.
         blobs::catalogues_of(&self.parts.resources, &view).await;
+        self.state.load(self.parts.resources.catalogues.as_ref()).ok();
         Ok(())
     }
 }
@@ -444,14 +453,6 @@ fn takes_long(commands: &[Command], bytes: usize) -> bool {
     let is_of_many =
         |own: &Command| matches!(own, CutPlain { .. } | Billed { .. } | StoreCycle { .. } | Compact { .. });
     commands.iter().any(|command| bytes >= LONG_ENTRY_BYTES || is_of_many(command))
-}
-
-/// Writes what machines have made. Where that fails, the next snapshot tries again.
-async fn write_contents(resources: Arc<Resources>) {
-    let bills = resources.bills.clone();
-    if let Ok(Err(error)) = workers::run(resources.workers.as_ref(), move || bills.write_queue()).await {
-        tracing::warn!(%error, "could not write archive pages; they stay in memory until a retry succeeds");
-    }
 }
 
 /// The state that a snapshot holds, for a program that supports versions of the machine up to `newest`.

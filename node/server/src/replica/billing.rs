@@ -36,6 +36,8 @@ pub enum FoldScope {
     Due,
     /// What is known now.
     Now,
+    /// The same, with only the earlier bills that balances and quotes depend on.
+    Balances,
 }
 
 /// Everything that the bills of a cycle are computed from.
@@ -68,6 +70,15 @@ impl From<NoSource> for FoldUnavailable {
 }
 
 impl Source {
+    /// The [size](workers::for_size) of rating it.
+    pub(crate) fn size(&self) -> usize {
+        let FoldSource { hierarchy, catalogue, contract, counters, .. } = &self.fold;
+        let terms = contract.as_ref().map_or(0, |own| own.contract.clauses.len() + own.contract.subscriptions.len());
+        let usage: usize = counters.iter().map(|counter| 1 + counter.observations.len()).sum();
+        let lines: usize = self.earlier.iter().map(|bill| bill.lines.len()).sum();
+        catalogue.skus().len() + (hierarchy.accounts().len() + usage) * (1 + terms) + lines
+    }
+
     /// The bills that are due: the one function behind estimates and everything that is issued.
     ///
     /// # Errors
@@ -111,7 +122,7 @@ pub async fn source(
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
     let mut source = source_alone(resources, view, root, cycle, wanted).await?;
-    if wanted == FoldScope::Now && source.fold.looks_at_balances() {
+    if wanted != FoldScope::Due && source.fold.looks_at_balances() {
         source.fold.expect(&expected(resources, view, root, cycle).await?);
     }
     Ok(source)
@@ -157,7 +168,9 @@ pub async fn expected(
         expected.retain(|own| own.terms.first != earlier);
         source.fold.expect(&expected);
         let (version, catalogue) = (source.fold.version.version, source.fold.catalogue.clone());
-        let bills = workers::run(resources.workers.as_ref(), move || source.estimates()).await;
+        let bills =
+            workers::run(workers::for_size(resources.workers.as_ref(), source.size()), move || source.estimates())
+                .await;
         let bills = bills.map_err(|lost| lost.to_string()).and_then(|bills| bills);
         let bills = bills.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
         let postings = postings(&bills.into_iter().map(|(_, body)| body).collect::<Vec<_>>());
@@ -183,9 +196,13 @@ async fn source_alone(
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
     let view = history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
+    let cycles = view.cycles(root)?;
+    let reads_disk = cycle < cycles.open || cycles.off_cycle_of(cycle).next().is_some();
+    let size = if reads_disk { usize::MAX } else { view.change_size(root) + view.stored_values(root) };
+    let workers = workers::for_size(resources.workers.as_ref(), size);
     loop {
         let (asked, here, root) = (view.clone(), resources.clone(), root.clone());
-        let gathered = workers::run(resources.workers.as_ref(), move || gather(&here, &asked, &root, cycle, wanted));
+        let gathered = workers::run(workers, move || gather(&here, &asked, &root, cycle, wanted));
         let missing = match gathered.await {
             Ok(Ok(source)) => return Ok(source),
             Ok(Err(missing)) => missing,
@@ -195,7 +212,7 @@ async fn source_alone(
     }
 }
 
-/// The bills and credit notes of a customer's open cycles. `None` while a run is adding to them.
+/// The documents of a customer's open cycles that balances depend on. `None` while a run is adding to them.
 pub(crate) async fn open_documents(
     resources: &Arc<Resources>,
     view: &View,
@@ -206,8 +223,8 @@ pub(crate) async fn open_documents(
         return Ok(None);
     }
     let (slot, mut ids) = (slot_of(root.as_str()), Vec::new());
-    for cycle in [cycles.open, cycles.open.next()] {
-        ids.extend(cycles.rated_documents(cycle).map(|(_, bill)| ContentId { cycle, slot, hash: bill.body_hash }));
+    for cycle in cycles.counting(view.stamp).filter(|cycle| cycles.off_cycle_of(*cycle).next().is_some()) {
+        ids.extend(cycles.balance_documents(cycle).map(|(_, bill)| ContentId { cycle, slot, hash: bill.body_hash }));
     }
     let mut documents = Vec::new();
     for id in ids {
@@ -250,7 +267,11 @@ pub fn gather(
         (false, Some(archive)) => UsageSelection::WithLate(archive),
         (false, None) => UsageSelection::OnTime,
     };
-    let fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
+    let mut fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
+    if wanted == FoldScope::Balances && fold.earlier.len() > 1 {
+        let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
+        fold.earlier = cycles.balance_documents(cycle).map(|(_, bill)| bill.content()).collect();
+    }
     let earlier = fold.earlier.iter().map(|bill| body(resources, view, root, cycle, bill.body_hash));
     let voided = cause.as_ref().and_then(|_| view.cycles(root).ok()).map(|own| own.bills_being_voided());
     let voided =

@@ -1,4 +1,4 @@
-//! Finds the work that is due in a shard, for its leader.
+//! Finds the work that is due in a shard, in steps that are short enough not to delay usage.
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -8,6 +8,20 @@ use reckoner_shard::machine::level_outbox::LevelRecord;
 use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::usage::id_runs::IdRun;
+
+use super::folds::Folds;
+
+/// The customers that one step unpacks or packs.
+const UNPACKED_MAX: usize = 1_024;
+const PACKED_MAX: usize = 128;
+
+/// While the bills of this many customers are being computed, no packed customer is cut.
+const RUNNING_FOLDS_MAX: usize = 4_096;
+
+const _: () = assert!(
+    cfg!(all(target_pointer_width = "64", target_endian = "little")),
+    "replicas compare compressed customers, and other platforms compress differently"
+);
 
 /// The parameters of one check.
 pub struct DueQuestion {
@@ -39,13 +53,27 @@ pub struct DueNow {
 pub(super) fn find_due(
     state: &mut State,
     DueQuestion { now, max, again, is_sweep, with_thresholds }: DueQuestion,
+    folds: &Folds,
 ) -> DueNow {
     again.iter().for_each(|root| state.look_again(root));
+    let has_room = folds.running() < RUNNING_FOLDS_MAX;
+    state.limit_unpacking(Some(if has_room { UNPACKED_MAX } else { 0 }));
     let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
+    if state.limit_unpacking(Some(UNPACKED_MAX)) == Some(0) && has_room {
+        folds.wake.notify_one();
+    }
     let SpendChecks { thresholds, top_ups } =
         if with_thresholds { state.spend_checks(now) } else { SpendChecks::default() };
     let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
     let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
     let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
     DueNow { due, plain, thresholds, top_ups, levels, machine, ids_retained_from, may_need_numbers }
+}
+
+/// Returns whether more customers are waiting to be packed.
+pub(super) fn pack_idle(state: &mut State, ends_period: bool) -> bool {
+    if ends_period {
+        state.find_idle_customers();
+    }
+    state.pack_idle_customers(PACKED_MAX)
 }

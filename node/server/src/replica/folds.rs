@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -102,13 +103,19 @@ pub struct Folds {
     holds_up: Arc<Mutex<Option<Instant>>>,
     /// The hierarchies whose folds have ended since [`Folds::take_ended`], and who is told of them.
     ended: Arc<Mutex<Vec<AccountId>>>,
-    wake: Arc<Notify>,
+    pub(super) wake: Arc<Notify>,
+    running: Arc<AtomicUsize>,
 }
 
 impl Folds {
     pub fn new(shard: ShardId, resources: &Arc<Resources>, wake: &Arc<Notify>) -> Self {
-        let (tasks, holds_up, ended) = Default::default();
-        Self { shard, resources: resources.clone(), tasks, holds_up, ended, wake: wake.clone() }
+        let (tasks, holds_up, ended, running) = Default::default();
+        Self { shard, resources: resources.clone(), tasks, holds_up, ended, wake: wake.clone(), running }
+    }
+
+    /// The number of customers whose bills are being computed.
+    pub(super) fn running(&self) -> usize {
+        self.running.load(Ordering::Relaxed)
     }
 
     /// Begins the folds of cut cycles and billing runs in `view`, unless they were begun.
@@ -230,6 +237,7 @@ impl Folds {
     fn spawn(&self, view: &Arc<View>, job: Job, size: usize) {
         let slots: Vec<_> = job.iter().map(|(task, _)| slot_of(task.root.as_str())).collect();
         let (folds, view) = (self.clone(), Arc::new(view.only(&slots)));
+        self.running.fetch_add(job.len(), Ordering::Relaxed);
         task::spawn(async move {
             // Turns are never closed.
             let _turn = folds.resources.fold_turns.of(size).acquire().await;
@@ -238,6 +246,7 @@ impl Folds {
     }
 
     fn end(&self, task: FoldTask, done: &watch::Sender<Option<FoldResult>>, result: FoldResult) {
+        self.running.fetch_sub(1, Ordering::Relaxed);
         done.send_replace(Some(result));
         self.ended.lock().push(task.root);
         self.wake.notify_one();

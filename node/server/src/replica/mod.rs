@@ -5,6 +5,7 @@ pub mod billing;
 pub mod bills_due;
 pub mod completeness;
 pub mod consistency_check;
+mod content_writer;
 mod due_work;
 pub mod folds;
 pub mod payment_recall;

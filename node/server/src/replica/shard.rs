@@ -80,6 +80,15 @@ impl Shard {
         self.ask(|reply| Message::Due { question, reply }).await
     }
 
+    /// Packs the customers that were not changed since the previous call. Other work goes on between its steps.
+    pub(crate) async fn pack_idle_customers(&self) -> Result<(), Error> {
+        let mut ends_period = true;
+        while self.ask(|reply| Message::Pack { ends_period, reply }).await? {
+            ends_period = false;
+        }
+        Ok(())
+    }
+
     /// What of the bills and archives that the state names is missing on this disk.
     pub fn completeness(&self) -> &Arc<Completeness> {
         &self.parts.completeness
@@ -258,7 +267,9 @@ impl Shard {
         // A replica of an older release would halt at a command that it cannot decode.
         let is_newer = |command: &Command| match command {
             Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
-            Command::IfMatch { .. } => self.machine_version() < THIRD_MACHINE,
+            Command::IfMatch { .. } | Command::Audited { .. } | Command::ChangeCustomer(_) => {
+                self.machine_version() < THIRD_MACHINE
+            }
             _ => false,
         };
         if commands.iter().any(is_newer) {
@@ -336,7 +347,13 @@ impl Shard {
 
     /// Who votes here.
     pub fn voters(&self) -> BTreeSet<u64> {
-        self.status.borrow().voters.iter().map(|node| node.0).collect()
+        let mut voters = BTreeSet::new();
+        self.add_voters(&mut voters);
+        voters
+    }
+
+    pub(crate) fn add_voters(&self, voters: &mut BTreeSet<u64>) {
+        voters.extend(self.status.borrow().voters.iter().map(|node| node.0));
     }
 
     /// The time by the clocks of those who vote; `None` while those of no majority are known.

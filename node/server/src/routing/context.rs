@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::RwLock;
 use reckoner_raft::group::Group;
 use reckoner_shard::base::id::ShardId;
 use tokio::sync::Notify;
+use tonic::service::Routes;
 
 use super::customer_locks::CustomerLocks;
 use super::job_queue::JobQueue;
@@ -25,6 +26,8 @@ pub struct Context {
     pub grouping: RequestGroups,
     pub customer_locks: CustomerLocks,
     pub job_queue: JobQueue,
+    /// The gRPC services behind the gate, while the server runs.
+    pub(crate) services: OnceLock<Weak<Routes>>,
 }
 
 impl Deref for Context {
@@ -38,7 +41,9 @@ impl Deref for Context {
 impl Context {
     /// Everybody who votes in a shard of this node.
     pub fn voters(&self) -> BTreeSet<u64> {
-        self.shards.all().iter().flat_map(Shard::voters).collect()
+        let mut voters = BTreeSet::new();
+        self.shards.open.read().values().for_each(|shard| shard.add_voters(&mut voters));
+        voters
     }
 }
 

@@ -16,6 +16,10 @@ impl CustomerLocks {
         self.lock_of(customer).lock_owned().await
     }
 
+    pub(crate) fn is_locked(&self, customer: &AccountId) -> bool {
+        self.0.lock().get(customer).is_some_and(|lock| lock.strong_count() > 0)
+    }
+
     fn lock_of(&self, customer: &AccountId) -> Arc<Mutex<()>> {
         let mut locks = self.0.lock();
         locks.retain(|_, lock| lock.strong_count() > 0);

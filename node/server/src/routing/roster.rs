@@ -208,13 +208,15 @@ pub async fn here(
 }
 
 /// Where a cycle stands. Of one that is stored the bills are not counted.
-fn stage_of(cycles: &Cycles, cycle: CycleId) -> CycleStage {
-    match cycles.find(cycle).map(|cut| &cut.phase) {
-        Some(Phase::Issued { bills, .. }) => CycleStage::Issued(bills.len() as u64),
-        Some(Phase::Closing) => CycleStage::Cut,
-        None if cycles.is_stored(cycle) => CycleStage::Issued(0),
-        None if cycle < cycles.first || cycles.is_after_end(cycle) => CycleStage::None,
-        None => CycleStage::Open,
+fn stage_of(root: &Root, cycle: CycleId) -> CycleStage {
+    if root.closing() == Some(cycle) {
+        CycleStage::Cut
+    } else if (root.first()..root.open()).contains(&cycle) {
+        CycleStage::Issued(root.closing_bills(cycle))
+    } else if cycle < root.first() || root.is_after_end(cycle) {
+        CycleStage::None
+    } else {
+        CycleStage::Open
     }
 }
 
@@ -267,7 +269,7 @@ fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
 
 fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &RosterQuery) -> Result<Row, ApiError> {
     let root = own.name().clone();
-    let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(&own.cycles(), cycle) {
+    let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(own, cycle) {
         // Its slot has counted the bill, also where the cycle was recalled since.
         CycleStage::Issued(_) if asked.counts_plain && own.was_plain(cycle) => CycleStage::Issued(0),
         stage => stage,
@@ -276,8 +278,7 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
         true => (Some(Box::new(hierarchy(context, view, &root, shard)?)), newest_catalogue(view, &root).map(Box::new)),
         false => (None, None),
     };
-    let of_run = own.exception().zip(asked.cycle).filter(|_| asked.counts_plain);
-    let can_compact = of_run.is_some_and(|(row, cycle)| view.can_compact(row, cycle));
+    let can_compact = asked.counts_plain && asked.cycle.is_some_and(|cycle| view.becomes_plain(own, cycle));
     let calendar = if asked.details { own.calendar().clone() } else { Calendar::default() };
     let is_busy = !asked.counts_plain && own.is_busy();
     Ok(Row { standing, is_busy, can_compact, hierarchy, catalogue, calendar, root })

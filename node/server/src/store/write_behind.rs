@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -21,11 +22,12 @@ pub struct WriteBehind {
     queue: Mutex<BTreeMap<ContentId, Bytes>>,
     /// Held while the queue is written.
     writing: Mutex<()>,
+    pub(crate) is_write_planned: AtomicBool,
 }
 
 impl WriteBehind {
     pub fn new(store: Arc<dyn BillStore>) -> Self {
-        Self { store, queue: Mutex::default(), writing: Mutex::default() }
+        Self { store, queue: Mutex::default(), writing: Mutex::default(), is_write_planned: AtomicBool::new(false) }
     }
 
     /// Queues a content. Never blocks on the disk.

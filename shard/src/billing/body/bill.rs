@@ -119,7 +119,7 @@ impl BillBody {
 pub struct Difference {
     /// True while the cycle still counts.
     pub interim: bool,
-    /// Body hashes of the earlier bills, oldest first.
+    /// Body hashes of the earlier bills, oldest first. The invoice of a top-up has only the latest 16.
     pub earlier: Vec<[u8; 32]>,
     /// The machine version that applied the credit notes, if it is newer than the one that rated the cycle.
     pub credit_rules: Option<u32>,

@@ -41,6 +41,11 @@ impl IssuedBill {
 }
 
 impl Cycles {
+    /// The number of bills that the close of a cycle in memory has issued.
+    pub(crate) fn closing_bills(&self, cycle: CycleId) -> usize {
+        self.find(cycle).map_or(0, |cut| if let Phase::Issued { bills, .. } = &cut.phase { bills.len() } else { 0 })
+    }
+
     /// The bills that a cycle has so far without its refunds, oldest first, with what made them: no billing run means
     /// its close.
     pub fn bills_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
@@ -105,6 +110,18 @@ impl Cycles {
             }
         }
         self.bills_of(cycle).chain(self.refunds_of(cycle)).filter(move |(_, bill)| !excluded.contains(&bill.key()))
+    }
+
+    /// The rated documents that balances and quotes depend on. The invoices of top-ups matter only for their exchange
+    /// rate, which each payer's first bill has, and for credit notes.
+    #[doc(hidden)]
+    pub fn balance_documents(&self, cycle: CycleId) -> impl Iterator<Item = ListedBill<'_>> {
+        let mut later = self.off_cycle.iter().filter(|bills| bills.run.cycle >= cycle);
+        let (has_notes, mut payers) = (later.any(|bills| matches!(bills.run.cause, Cause::Refund(_))), BTreeSet::new());
+        self.rated_documents(cycle).filter(move |(run, bill)| {
+            let is_first = payers.insert(&bill.payer);
+            has_notes || is_first || run.is_none_or(|run| run.cause != Cause::TopUp)
+        })
     }
 
     /// The other documents that limit a credit for a bill: the refunds of a one-off invoice, or else all rated bills

@@ -66,7 +66,11 @@ impl Cycles {
         // What was bought in the running cycle does not wait until the one before is closed.
         let last = match run.cause {
             Cause::Purchases => self.open.next(),
-            Cause::Refund(_) | Cause::Void(_) | Cause::OneOff(_) if run.inputs.machine > FIRST_MACHINE => CycleId::LAST,
+            Cause::Refund(_) | Cause::Void(_) | Cause::OneOff(_) | Cause::TopUp
+                if run.inputs.machine > FIRST_MACHINE =>
+            {
+                CycleId::LAST
+            }
             _ => self.open,
         };
         if cycle < self.first || cycle > last {
@@ -117,7 +121,7 @@ impl Cycles {
     }
 
     /// The customer's day of an instant, counted from 1970.
-    fn day_of(&self, at: Timestamp) -> i64 {
+    pub(crate) fn day_of(&self, at: Timestamp) -> i64 {
         self.calendar.local(at).0.div_euclid(DAY)
     }
 
@@ -157,7 +161,7 @@ impl Cycles {
                 Ok(())
             }
             Cause::Spend(_) => counts("interim bills"),
-            Cause::Purchases => counts("purchase bills"),
+            Cause::Purchases | Cause::TopUp => counts("purchase bills"),
             Cause::Shortfall => {
                 if run.interim || self.schedule.shortfall >= Some(cycle) {
                     let detail =

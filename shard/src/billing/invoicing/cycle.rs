@@ -559,8 +559,8 @@ pub fn newest_counting(open: CycleId, running: u32) -> u32 {
 
 /// Adds to a balance. The limits of documents and usage keep all sums far below what a balance can count.
 pub fn post(balances: &mut BTreeMap<BalanceKey, Money>, key: &BalanceKey, amount: Money) {
-    let balance = balances.entry(key.clone()).or_default();
-    *balance = Money(balance.0.saturating_add(amount.0));
+    let known = balances.get_mut(key).map(|balance| balance.0 = balance.0.saturating_add(amount.0));
+    known.unwrap_or_else(|| _ = balances.insert(key.clone(), amount));
 }
 
 impl IssuedBill {

@@ -82,13 +82,15 @@ pub enum Cause {
     Void(Void),
     /// From machine version 2 on.
     OneOff(OneOff),
+    /// Invoices a top-up and nothing else. From machine version 3 on.
+    TopUp,
 }
 
 impl Cause {
     /// The kind of the bills that it makes, of a cycle that counts or of one that does not.
     pub fn kind(&self, interim: bool) -> Kind {
         match self {
-            Cause::Purchases => Kind::Purchase,
+            Cause::Purchases | Cause::TopUp => Kind::Purchase,
             Cause::Shortfall => Kind::Shortfall,
             Cause::Refund(_) => Kind::Refund,
             Cause::Void(void) => void.replacement.unwrap_or(Kind::Void),

@@ -16,3 +16,4 @@ pub mod void;
 
 #[cfg(test)]
 mod cycle_test;
+pub(crate) mod top_up;

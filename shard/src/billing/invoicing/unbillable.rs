@@ -22,6 +22,7 @@ impl Cycles {
                     }
                     // The cycle's own bills do not depend on it.
                     Cause::OneOff(_) => return true,
+                    Cause::TopUp => self.schedule.purchases = None,
                     Cause::Shortfall => self.schedule.shortfall = Some(cycle.previous()),
                     // The cycle's next bill has all that these would have had.
                     _ => {}

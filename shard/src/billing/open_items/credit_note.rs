@@ -29,7 +29,7 @@ pub(in crate::billing) fn issue(
 ) -> Option<Option<BillBody>> {
     let (notes, mut bills) = notes_and_bills(&Vec::from_iter(others));
     let earlier = BTreeSet::from_iter(billed.difference.iter().flat_map(|difference| &difference.earlier));
-    let position = bills.iter().take_while(|bill| earlier.contains(&body_hash(&encode(bill)))).count();
+    let position = bills.iter().rposition(|bill| earlier.contains(&body_hash(&encode(bill)))).map_or(0, |at| at + 1);
     bills.insert(position, billed);
     let (of_cycle, mut elsewhere) = (postings_of(&[&bills[..], &notes].concat()), posted.clone());
     of_cycle.iter().for_each(|(key, amount)| post(&mut elsewhere, key, -*amount));

@@ -1,5 +1,5 @@
-//! A change of a subscription that waits for its money. Unless spare money pays it, the card is charged first, and the
-//! entry that reports the payment also makes the change. So no bill has to be credited where the card is refused.
+//! A subscription change or a top-up that waits for its payment. Unless spare money pays it, the card is charged first,
+//! and the entry that reports the payment also makes the change. A declined card therefore needs no credit note.
 
 use super::payment::{Direction, Payment, PaymentState, Route};
 use super::reference::Reference;
@@ -11,14 +11,39 @@ use crate::books::ledger::{ItemKey, PaymentId};
 use crate::books::notify::event::EventKind;
 use crate::books::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
 use crate::books::session::{BookedBill, Session, invalid};
+use crate::contract::changes::request::CustomerChange;
 
 /// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
 const ADVANCE_DAYS: i32 = 62;
 
 impl Purchase {
+    /// The `action` of a top-up.
+    #[doc(hidden)]
+    pub const TOP_UP: &str = "top_up";
+
+    /// `None` for a purchase from before machine version 3, which holds a whole contract.
+    pub(crate) fn change(&self) -> Option<CustomerChange> {
+        CustomerChange::from_json(&self.contract).ok()
+    }
+
+    /// Whether both buy the same, although they may have been priced at different times.
+    fn is_same(&self, other: &Purchase) -> bool {
+        let changes = self.change().zip(other.change());
+        changes.map_or(self.contract == other.contract, |(one, other)| one.request == other.request)
+    }
+
+    /// The id of a plan subscription has no slash, so it never equals that of a top-up.
+    fn reference(&self) -> Reference {
+        let prefix = if *self.action == *Purchase::TOP_UP { "top-up/" } else { "" };
+        Reference::Subscription(format!("{prefix}{}", self.id).into())
+    }
+
     /// The event that tells that it has come to nothing.
     pub fn dropped(&self) -> EventKind {
         let Purchase { id, from, due, currency, .. } = self.clone();
+        if *self.action == *Purchase::TOP_UP {
+            return EventKind::Grant { id, action: "dropped".into(), amount: None };
+        }
         EventKind::Subscription { id, action: "dropped".into(), from, due, currency }
     }
 
@@ -31,19 +56,18 @@ impl Purchase {
 impl Session<'_> {
     pub(in crate::books) fn buy(&mut self, purchase: &Purchase) -> Result<(), Refusal> {
         match &self.payer.purchase {
-            Some(known) if known.purchase.contract == purchase.contract => return Ok(()),
+            Some(known) if known.purchase.is_same(purchase) => return Ok(()),
             Some(known) => {
-                let detail = format!(
-                    "a change to subscription {} is still waiting for its payment; try again after that payment \
-                     finishes",
-                    known.purchase.id
-                );
+                let Purchase { id, action, .. } = &known.purchase;
+                let kind = if **action == *Purchase::TOP_UP { "top-up" } else { "a change to subscription" };
+                let detail =
+                    format!("{kind} {id} is still waiting for its payment; try again after that payment finishes");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             None => (),
         }
         let amount = self.amount_in((purchase.due, Some(purchase.currency)))?;
-        let reference = Reference::Subscription(purchase.id.clone());
+        let reference = purchase.reference();
         let payment = match self.take_lost_payment(&reference, amount) {
             None if self.payer.spare(amount.1) < amount.0 => Some(self.charge_card(reference, amount)?),
             lost => lost,
@@ -51,6 +75,16 @@ impl Session<'_> {
         let until = self.around.clock.in_a_day();
         self.payer.purchase = Some(Box::new(WaitingPurchase { purchase: purchase.clone(), payment, until }));
         Ok(())
+    }
+
+    /// Whether a purchase can be made without anyone asking for it. A card that has declined it gets one try a day.
+    pub(crate) fn may_buy_automatically(mut self, purchase: &Purchase) -> bool {
+        let (card, reference) = (self.payer.collector(purchase.currency, self.today), Some(purchase.reference()));
+        let was_tried = |payment: &Payment| {
+            (payment.day, &payment.reference) == (self.today, &reference)
+                && payment.instrument.as_ref().map(|(_, means)| means) == card.map(|card| &card.means)
+        };
+        self.payer.purchase.is_none() && !self.payer.payments.iter().any(was_tried) && self.buy(purchase).is_ok()
     }
 
     fn charge_card(&mut self, reference: Reference, amount: (Money, Currency)) -> Result<PaymentId, Refusal> {

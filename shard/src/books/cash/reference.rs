@@ -13,7 +13,7 @@ pub enum Reference {
     Link(Box<str>),
     /// The payment is this entry of a statement.
     Entry(Box<str>),
-    /// The payment is for a change of this subscription.
+    /// The payment is for a change of this subscription. `top-up/ID` stands for a top-up.
     Subscription(Box<str>),
     /// The payment was taken in from a bank file, which has room for [`Reference::hash`] alone.
     Hashed(u64),

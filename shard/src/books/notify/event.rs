@@ -126,6 +126,14 @@ pub enum EventKind {
     },
     /// A marketplace seller's sale on a bill has changed, or its collected part has.
     Sale(SaleChange),
+    /// A customer has signed up. Imports raise no event.
+    SignUp,
+    /// A call has changed a credit, a coupon or a prepayment. `id` is that of the top-up, or else of the clause.
+    Grant {
+        id: Box<str>,
+        action: Box<str>,
+        amount: Option<(Money, Currency)>,
+    },
 }
 
 /// A sale whose amount or collected part has changed.

@@ -38,7 +38,11 @@ pub const EVENT_TYPES: [&str; 25] = [
 
 /// Every type that an event can have.
 pub fn event_types() -> Vec<&'static str> {
-    [&EVENT_TYPES[..], &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected"]].concat()
+    [
+        &EVENT_TYPES[..],
+        &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected", "customer.created", "grant.changed"],
+    ]
+    .concat()
 }
 
 impl Event {
@@ -68,6 +72,8 @@ impl Event {
             EventKind::Withheld { .. } => "dispute.withheld",
             EventKind::Instrument { .. } => "instrument.changed",
             EventKind::Subscription { .. } => "subscription.changed",
+            EventKind::SignUp => "customer.created",
+            EventKind::Grant { .. } => "grant.changed",
             EventKind::Signal(_) => "signal.raised",
             EventKind::BankEntry { .. } => "bank.entry",
             EventKind::BankEntryPlaced { .. } => "bank.placed",
@@ -142,6 +148,11 @@ impl Event {
             EventKind::Hold { name, until: Some(until) } => format!("hold {name} stops collection until {until}"),
             EventKind::Hold { name, until: None } => format!("hold {name} has ended"),
             EventKind::Subscription { id, action, from, .. } => format!("subscription {id}: {action} from {from}"),
+            EventKind::SignUp => "the customer has signed up".to_owned(),
+            EventKind::Grant { id, action, amount } => {
+                let amount = amount.map(|(amount, currency)| format!(" of {}", amount.in_currency(currency)));
+                format!("grant {id}: {action}{}", amount.unwrap_or_default())
+            }
             EventKind::Signal(signal) => signal.text.to_string(),
             EventKind::BankEntry { id, day, amount, currency, text } => {
                 format!("bank entry {id} of {day}: {} {text}", amount.in_currency(*currency))
@@ -203,6 +214,11 @@ impl Event {
                 json!({ "step": step, "before": before, "overdue": overdue, "next_step": next, "next_step_on": on })
             }
             EventKind::Hold { name, until } => json!({ "hold": name, "until": until.map(|day| day.to_string()) }),
+            EventKind::SignUp => json!({}),
+            EventKind::Grant { id, action, amount } => json!({
+                "id": id, "action": action, "amount": amount.map(|(amount, currency)| amount.digits(currency)),
+                "currency": amount.map(|(_, currency)| currency),
+            }),
             EventKind::Subscription { id, action, from, due, currency } => json!({
                 "subscription": id, "action": action, "from": from.to_string(), "due": due.digits(*currency),
                 "currency": currency,

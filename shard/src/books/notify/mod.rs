@@ -1,5 +1,6 @@
 //! The event feed, and the alert rules that write to it.
 
+pub mod audit;
 pub mod burst;
 pub mod event;
 pub mod event_text;

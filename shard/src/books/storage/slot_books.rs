@@ -18,6 +18,7 @@ use crate::base::wide::power_of_ten;
 use crate::books::bank::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
 use crate::books::day::Day;
 use crate::books::ledger::MEMORY_DAYS;
+use crate::books::notify::audit::AuditChain;
 use crate::books::notify::event::{Event, EventKind, SaleChange};
 use crate::books::notify::feed::{Feed, FeedEntry};
 use crate::books::notify::mail::FailedMail;
@@ -58,6 +59,8 @@ pub struct SlotBooks {
     pub failed_mail: FailedMail,
     pub revenue: RevenueTotals,
     pub sales: SlotSales,
+    #[doc(hidden)]
+    pub audit: AuditChain,
 }
 
 /// Bills of one entry, of plain customers without books of their own: 16 bytes each. A customer that gets books takes
@@ -92,6 +95,7 @@ enum BooksPart {
     FailedMail(FailedMail),
     Revenue(RevenueTotals),
     Sales(Vec<SalesRow>),
+    Audit(AuditChain),
 }
 
 impl PlainItems {
@@ -169,10 +173,10 @@ impl SlotBooks {
         self.put_watches(root, Vec::new());
     }
 
-    /// The pages of its feed and of its payments, each with the cycle under which it is kept.
+    /// The pages of its feed, its audit log and its payments, each with the cycle under which it is kept.
     pub fn contents(&self) -> impl Iterator<Item = (CycleId, Hash)> {
         let of_payments = self.pages.iter().map(|(page, hash)| (page.0.start().cycle(), *hash));
-        self.feed.pages.iter().map(|page| (page.at.cycle(), page.hash)).chain(of_payments)
+        self.feed.pages.iter().chain(&*self.audit.pages).map(|page| (page.at.cycle(), page.hash)).chain(of_payments)
     }
 
     /// The id that the next page of a day gets.
@@ -401,6 +405,9 @@ impl SlotBooks {
         in_parts(self.pages.iter().map(|(id, hash)| (*id, *hash)), |own| put(BooksPart::Pages(own)));
         in_parts(self.unpriced.iter().map(|(key, series)| (*key, *series)), |own| put(BooksPart::Unpriced(own)));
         in_parts(self.sales.rows(), |own| put(BooksPart::Sales(own)));
+        if self.audit.last > 0 {
+            put(BooksPart::Audit(self.audit.clone()));
+        }
         if !self.failed_mail.all().is_empty() {
             put(BooksPart::FailedMail(self.failed_mail.clone()));
         }
@@ -428,6 +435,7 @@ impl SlotBooks {
                 BooksPart::Pages(all) => all.into_iter().for_each(|(id, hash)| books.pages.insert(id, hash)),
                 BooksPart::Unpriced(all) => all.into_iter().for_each(|(key, own)| books.unpriced.insert(key, own)),
                 BooksPart::FailedMail(own) => books.failed_mail = own,
+                BooksPart::Audit(chain) => books.audit = chain,
                 BooksPart::Revenue(own) => books.revenue = own,
                 BooksPart::Sales(rows) => rows.into_iter().try_for_each(|row| books.sales.read_row(row))?,
             }

@@ -11,6 +11,7 @@ use crate::base::id::AccountId;
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, CycleOrDay};
+use crate::base::work::Work;
 use crate::contract::document::{ClauseDocument, ContractDocument};
 use crate::contract::document_scope::LadderPeriod;
 use crate::contract::terms::Contract;
@@ -36,7 +37,8 @@ impl TermsSource<'_> {
     /// terms apply.
     pub fn compile(&self) -> Result<Option<Contract>, Refusal> {
         let Some((document, basis)) = self.merge()? else { return Ok(None) };
-        let contract = Contract::read(&document).map_err(|problems| refusal_of(&problems))?;
+        let contract = Contract::without_hash(&document, None, None, &Work::trusting(0))
+            .map_err(|problems| refusal_of(&problems))?;
         let hash = self.own_in_force().map_or(NO_OWN_CONTRACT, |own| *blake3::hash(&own.canonical()).as_bytes());
         Ok(Some(Contract { hash, basis, ..contract }))
     }

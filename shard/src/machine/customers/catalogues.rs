@@ -297,8 +297,9 @@ impl State {
         {
             let needed = match root {
                 Root::Plain(plain) if plain.documents().is_none() => plain.profile.stages,
+                Root::Packed(packed) if packed.summary.stages & !offered == 0 => 0,
                 _ => {
-                    let contracts = &root.row().contracts;
+                    let contracts = &root.peek().contracts;
                     let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
                     contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
                 }
@@ -326,7 +327,7 @@ impl State {
     /// Lets the bills of some hierarchies that could not be made be tried again: what they are made of changed.
     pub(in crate::machine) fn retry_unbillable(&mut self, is_wanted: impl Fn(&RootRow) -> bool) {
         for live in self.slots.iter_mut().flatten() {
-            let rows = live.data.roots.exceptions();
+            let rows = live.data.roots.unpacked();
             let failed = rows.filter(|(_, row)| !row.cycles.unbillable.is_empty() && is_wanted(row));
             let failed: Vec<u32> = failed.map(|(number, _)| number).collect();
             if !failed.is_empty() {
@@ -380,7 +381,7 @@ fn check_day_open(name: &CatalogueName, day: Timestamp, closed: &[&Root]) -> Res
 /// of a plain customer.
 fn may_have_closed_in_shadow(root: &Root, from: CycleId) -> bool {
     let cycles = std::iter::successors(Some(root.first().max(from)), |own| Some(own.next()));
-    let is_live = |cycle| root.exception().is_some_and(|row| row.cycles.is_shadow(cycle) == Some(false));
+    let is_live = |cycle| root.plain().is_none() && root.peek().cycles.is_shadow(cycle) == Some(false);
     cycles.take_while(|own| *own < root.open()).any(|own| !is_live(own))
 }
 

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::amendment::{check_plans, document_of, with_grants};
-use super::root_row::AutomaticBills;
+use super::amendment::{check_plans, document_of};
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
 use crate::base::money::Money;
@@ -29,7 +28,7 @@ impl RootRow {
         let invalid = |detail: String| Refusal::new(Reason::InvalidDocument, detail);
         let mut document = ContractDocument::from_json(json)
             .map_err(|error| invalid(format!("the contract cannot be read: {error}")))?;
-        let json = &*with_grants(&mut document, json, self.contract_at(cycle))?;
+        let json = &*self.with_changes(&mut document, json, self.contract_at(cycle), None)?;
         let hash = *blake3::hash(json).as_bytes();
         if self.contract_at(cycle).is_some_and(|own| own.hash == hash) {
             return Ok(());
@@ -63,7 +62,7 @@ impl RootRow {
         self.check_prepayments(cycle, &contract)?;
         check_balances(self, self.hierarchy.payers(), Some(&contract))?;
 
-        self.insert_version(cycle, json, &contract);
+        self.add_version(ContractVersion::new(cycle, json, &contract));
         Ok(())
     }
 
@@ -89,33 +88,19 @@ impl RootRow {
             let (contract, json) =
                 (Contract::read(&document).map_err(|problems| refusal_of(&problems))?, document.canonical());
             self.check_room(&json)?;
-            self.insert_version(version.effective, &json, &contract);
+            self.add_version(ContractVersion::new(version.effective, &json, &contract));
         }
         Ok(())
     }
 
     fn check_room(&self, json: &[u8]) -> Result<(), Refusal> {
-        if json.len() > CONTRACT_BYTES_MAX || self.contracts.len() >= CONTRACT_VERSIONS_MAX {
+        if json.len() > CONTRACT_BYTES_MAX || self.applied_versions() >= CONTRACT_VERSIONS_MAX {
             let detail = format!(
                 "a customer can have at most {CONTRACT_VERSIONS_MAX} contract versions of {CONTRACT_BYTES_MAX} bytes"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         Ok(())
-    }
-
-    fn insert_version(&mut self, effective: CycleId, json: &[u8], contract: &Contract) {
-        let version = ContractVersion {
-            version: self.contracts.len() as u32 + 1,
-            hash: *blake3::hash(json).as_bytes(),
-            effective,
-            until: contract.until,
-            document: json.into(),
-            stages: contract.needed_stages(),
-            automatic: AutomaticBills::of(contract),
-        };
-        let position = self.contracts.partition_point(|known| known.effective <= effective);
-        Arc::make_mut(&mut self.contracts).insert(position, version);
     }
 
     /// Other cycles keep their draws, so a prepayment that shrank below those would pay for usage without money.

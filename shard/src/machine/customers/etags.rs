@@ -7,10 +7,9 @@
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::amendment::{Amendment, NO_CONTRACT};
+use super::amendment::NO_CONTRACT;
 use super::hierarchies::is_done;
 use crate::account::document::HierarchyDocument;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::hex;
 use crate::base::id::AccountId;
 use crate::base::profile::CustomerProfile;
@@ -48,27 +47,7 @@ fn of_customer(row: &RootRow) -> String {
     format!("{}-{}", row.hierarchy.etag(), hex(&contract[..8]))
 }
 
-/// Covers the cycles that a grant can still apply to, and their bills.
-fn of_open_cycles(row: &RootRow) -> String {
-    let cycles = &row.cycles;
-    let runs =
-        cycles.off_cycle.iter().map(|bills| &bills.run).chain(&cycles.run).filter(|run| run.cycle >= cycles.open);
-    format!("{}/{}/{}", cycles.open, cycles.ends_on.map_or(0, |day| day.0), runs.count())
-}
-
 impl View {
-    /// The command for a grant that was prepared from this view. It is rejected if a cycle has been closed or billed,
-    /// or the customer ended, since then: the grant might miss all bills, or rewrite the new one.
-    #[doc(hidden)]
-    pub fn grant_command(&self, amendment: Amendment) -> Result<Command, Refusal> {
-        let Amendment { document, replaces, contract, .. } = amendment;
-        let command = Command::AmendContract { document, replaces, event: None };
-        if self.machine < THIRD_MACHINE {
-            return Ok(command);
-        }
-        Ok(command.if_match(&contract.root, &of_open_cycles(&self.root(&contract.root)?.row())))
-    }
-
     /// The ETag of a customer's hierarchy and contract.
     pub fn etag(&self, root: &AccountId) -> Result<String, Refusal> {
         Ok(of_customer(&self.root(root)?.row()))
@@ -108,9 +87,6 @@ fn check(data: Option<&SlotData>, root: &AccountId, etags: &str, command: &Comma
                 is_done(&row.jobs, job) || matches_hierarchy(&row, etags, command) || matches(etags, &of_customer(&row))
             }
         },
-        Command::AmendContract { .. } => {
-            customer.is_some_and(|(data, number)| matches(etags, &of_open_cycles(&data.roots[number].row())))
-        }
         Command::UpdateProfile { change, .. } => customer.is_some_and(|(data, number)| {
             let profile = data.customer_profiles.get(number).current;
             matches(etags, &of_profile(&profile)) || profile.changed(change).is_ok_and(|changed| changed == profile)

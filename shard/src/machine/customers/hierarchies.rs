@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::amendment::{NO_CONTRACT, check_grant_fields, check_plans, with_grants};
+use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans};
 use super::catalogues::check_not_pending;
 use super::roots::Root;
 use super::unbilled_terms::check_unbilled_terms;
@@ -12,6 +12,7 @@ use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
 use crate::account::excerpt::nobody_to_change;
 use crate::account::tree::{Account, CountedUsage, Hierarchy};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
@@ -25,8 +26,7 @@ use crate::contract::terms::Contract;
 use crate::machine::command::{DOCUMENT_BYTES_MAX, Done};
 use crate::machine::moves::transfer_table::{Transfer, TransferState};
 use crate::machine::state::{
-    AutomaticBills, CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, JOBS_MAX, LiveSlot, RootRow, State,
-    governing, newest,
+    CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, JOBS_MAX, LiveSlot, RootRow, State, governing, newest,
 };
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -120,7 +120,7 @@ impl State {
     }
 
     /// The version of a catalogue that prices a customer's cycle.
-    pub(super) fn catalogue_of(
+    pub(in crate::machine) fn catalogue_of(
         &self,
         name: &CatalogueName,
         root: &AccountId,
@@ -184,6 +184,7 @@ impl State {
             plain_until: document.cycles.first,
             is_imported: false,
             residence: Default::default(),
+            past_grants: Default::default(),
         })));
         live.opens.push(live.data.roots[number].open_ordinal());
         live.due.changed(number);
@@ -222,11 +223,14 @@ impl State {
         replaces: Option<&Hash>,
     ) -> Result<Done, Refusal> {
         let mut document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
-        check_grant_fields(&document, self.machine)?;
+        check_newer_fields(&document, self.machine)?;
+        let catalogue = self.newest_catalogue(&document.root).filter(|_| self.machine >= THIRD_MACHINE);
+        let catalogue = catalogue.and_then(|(_, version)| self.compiled.get(&version.hash)).cloned();
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
         // An amendment already has the grants of the version that it replaces.
-        let bytes = &*with_grants(&mut document, bytes, row.contracts.last().filter(|_| replaces.is_none()))?;
+        let replaced = row.contracts.last().filter(|_| replaces.is_none());
+        let bytes = &*row.with_changes(&mut document, bytes, replaced, catalogue.as_deref())?;
         let hash = *blake3::hash(bytes).as_bytes();
         if row.contracts.last().is_some_and(|latest| latest.hash == hash) || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
@@ -253,7 +257,7 @@ impl State {
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
-        if row.contracts.len() >= CONTRACT_VERSIONS_MAX {
+        if row.applied_versions() >= CONTRACT_VERSIONS_MAX {
             let detail = format!(
                 "customer '{}' has reached the limit of {CONTRACT_VERSIONS_MAX} contract versions",
                 document.root
@@ -290,16 +294,7 @@ impl State {
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.row_mut(number);
         Arc::make_mut(&mut row.cycles).retry_unbillable();
-        let contracts = Arc::make_mut(&mut row.contracts);
-        contracts.push(ContractVersion {
-            version: contracts.len() as u32 + 1,
-            hash,
-            effective,
-            until: document.until,
-            document: bytes.into(),
-            stages: contract.needed_stages(),
-            automatic: AutomaticBills::of(&contract),
-        });
+        row.add_version(ContractVersion::new(effective, bytes, &contract));
         remember(&mut row.jobs, job);
         Ok(Done::Changed)
     }

@@ -1,31 +1,32 @@
 //! Stores customers: hierarchies, enrolment, contracts and catalogue versions.
 
 pub mod amendment;
-mod auto_top_up;
 pub(super) mod catalogue_holds;
 pub mod catalogues;
+mod contract_history;
 mod corrected_contract;
 pub mod enrolment;
 #[doc(hidden)]
 pub mod etags;
 pub mod hierarchies;
+pub(super) mod packed_root;
+mod packing;
 pub(super) mod profile_table;
 pub mod profiles;
+mod root_forms;
 pub(super) mod root_row;
 pub mod roots;
 mod shared_terms;
 mod sign_up_start;
-mod timing_warnings;
+pub(super) mod timing_warnings;
 mod unbilled_terms;
-mod versions;
+pub(super) mod versions;
 mod waves;
 
 #[cfg(test)]
 mod changes_test;
 #[cfg(test)]
 mod documents_test;
-#[cfg(test)]
-mod grants_test;
 #[cfg(test)]
 mod unbilled_terms_test;
 #[cfg(test)]

@@ -92,9 +92,12 @@ fn bill_count(root: &Root) -> u64 {
 impl SlotData {
     fn listed_profile(&self, number: u32) -> CustomerProfile {
         let (mut profile, root) = (self.customer_profiles.get(number).current, &self.roots[number]);
-        let of_plain = || root.plain()?.documents()?.contracts.last();
-        let contract = root.exception().map_or_else(of_plain, |row| row.contracts.last());
-        if let Some(contract) = contract.filter(|_| profile.name.is_empty()) {
+        let contract = match root {
+            _ if !profile.name.is_empty() || root.summary().is_some_and(|summary| !summary.has_bill_to) => None,
+            Root::Plain(plain) => plain.documents().and_then(|documents| documents.contracts.last().cloned()),
+            _ => root.peek().contracts.last().cloned(),
+        };
+        if let Some(contract) = contract {
             let entries = BillToDocument::in_contract(&contract.document);
             let entry = BillToDocument::of(&entries, root.name());
             profile.name = entry.and_then(|entry| entry.name.clone()).unwrap_or_default();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::account::tree::Hierarchy;
+use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::refusal::{Reason, Refusal};
@@ -12,6 +13,7 @@ use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::{Cycles, Inputs};
+use crate::contract::past_grants::PastGrants;
 use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
 use crate::pricing::catalogue::Catalogue;
@@ -39,9 +41,25 @@ pub struct ContractVersion {
     /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
     pub stages: u32,
     pub automatic: AutomaticBills,
+    /// A call made it, so it has the negotiated terms of the version before it. From machine version 3 on.
+    pub is_amendment: bool,
 }
 
 impl ContractVersion {
+    /// A version that still needs its number. `document` is the canonical form of `contract`.
+    pub(in crate::machine) fn new(effective: CycleId, document: &[u8], contract: &Contract) -> ContractVersion {
+        ContractVersion {
+            version: 0,
+            hash: *blake3::hash(document).as_bytes(),
+            effective,
+            until: contract.until,
+            document: document.into(),
+            stages: contract.needed_stages(),
+            automatic: AutomaticBills::of(contract),
+            is_amendment: false,
+        }
+    }
+
     /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
     /// version may have dropped what a clause names, and then the clause simply finds nothing.
     pub fn compile(&self) -> Result<Contract, Refusal> {
@@ -100,6 +118,8 @@ pub struct RootRow {
     pub is_imported: bool,
     /// Copied from the customer's profile.
     pub residence: Residence,
+    #[doc(hidden)]
+    pub past_grants: PastGrants,
 }
 
 impl RootRow {
@@ -180,15 +200,11 @@ impl RootRow {
         let Some(index) = self.halted else { return Ok(()) };
         Err(Refusal::new(Reason::HierarchyHalted, halted_since(&self.hierarchy.root, index)))
     }
+}
 
-    /// Of the oldest cycle that is not cut: what every record is compared with.
-    pub(in crate::machine) fn open_ordinal(&self) -> u32 {
-        if self.halted.is_some() || !self.hierarchy.calendar.is_default() {
-            NO_CYCLE
-        } else {
-            self.cycles.open.ordinal()
-        }
-    }
+/// The ordinal that every record of a customer is compared with.
+pub(super) fn open_ordinal(open: CycleId, calendar: &Calendar, is_halted: bool) -> u32 {
+    if is_halted || !calendar.is_default() { NO_CYCLE } else { open.ordinal() }
 }
 
 /// What is said of a halted hierarchy.

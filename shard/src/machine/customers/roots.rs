@@ -1,142 +1,20 @@
 //! The hierarchies of a slot, by number and by name. Plain customers are counted in cohorts and exceptions are listed,
 //! so that no question about all of them has to visit the plain ones. Only this file keeps those counts right.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::packed_root::{PackedRoot, UseLog, compress};
+pub use super::root_forms::Root;
 use super::root_row::RootRow;
 use crate::account::document::{Close, Grace};
-use crate::account::tree::Hierarchy;
-use crate::base::calendar::{Calendar, UTC};
 use crate::base::id::AccountId;
-use crate::base::refusal::Refusal;
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::plain::plain_root::PlainRoot;
 use crate::usage::chunks::Chunks;
-
-/// One hierarchy, in either form.
-#[derive(Clone, Debug)]
-pub enum Root {
-    Plain(PlainRoot),
-    Exception(Arc<RootRow>),
-}
-
-impl Root {
-    pub fn plain(&self) -> Option<&PlainRoot> {
-        if let Root::Plain(plain) = self { Some(plain) } else { None }
-    }
-
-    pub fn exception(&self) -> Option<&RootRow> {
-        if let Root::Exception(row) = self { Some(row) } else { None }
-    }
-
-    /// All of it. That of a plain customer is made for the caller, in some microseconds.
-    pub fn row(&self) -> Cow<'_, RootRow> {
-        self.either(|plain| Cow::Owned(plain.row()), Cow::Borrowed)
-    }
-
-    pub fn hierarchy(&self) -> Arc<Hierarchy> {
-        self.own_hierarchy()
-            .cloned()
-            .unwrap_or_else(|| self.either(|own| own.hierarchy().into(), |row| row.hierarchy.clone()))
-    }
-
-    /// `None` for a plain customer with one account.
-    pub fn own_hierarchy(&self) -> Option<&Arc<Hierarchy>> {
-        self.either(PlainRoot::own_hierarchy, |row| Some(&row.hierarchy))
-    }
-
-    pub fn cycles(&self) -> Arc<Cycles> {
-        self.either(|plain| Arc::new(plain.cycles()), |row| row.cycles.clone())
-    }
-
-    pub fn name(&self) -> &AccountId {
-        self.either(|plain| &plain.name, |row| &row.hierarchy.root)
-    }
-
-    /// Number of its catalogue in the slot.
-    pub fn catalogue(&self) -> u16 {
-        self.either(|plain| plain.catalogue, |row| row.catalogue)
-    }
-
-    /// Its migration wave.
-    pub fn wave(&self) -> Option<&crate::base::id::WaveName> {
-        self.either(PlainRoot::wave, |row| row.hierarchy.wave.as_ref())
-    }
-
-    pub fn calendar(&self) -> &Calendar {
-        self.either(|_| &UTC, |row| &row.hierarchy.calendar)
-    }
-
-    pub fn first(&self) -> CycleId {
-        self.either(|plain| plain.first, |row| row.cycles.first)
-    }
-
-    /// The oldest cycle that is not cut.
-    pub fn open(&self) -> CycleId {
-        self.either(PlainRoot::open, |row| row.cycles.open)
-    }
-
-    /// The last cycle of a customer with an end date. Such a customer is never plain.
-    pub fn last(&self) -> Option<CycleId> {
-        self.exception()?.cycles.last()
-    }
-
-    /// Whether a cycle comes after the customer's last one.
-    pub fn is_after_end(&self, cycle: CycleId) -> bool {
-        self.exception().is_some_and(|row| row.cycles.is_after_end(cycle))
-    }
-
-    /// Whether this is the tombstone of a deleted customer.
-    pub fn is_deleted(&self) -> bool {
-        self.exception().is_some_and(|row| row.hierarchy.is_tombstone())
-    }
-
-    /// Series of all its accounts.
-    pub fn series(&self) -> u32 {
-        self.either(|plain| plain.series, |row| row.series)
-    }
-
-    /// The newest of its members in the table.
-    pub fn newest(&self) -> u32 {
-        self.either(|plain| plain.newest, |row| row.newest)
-    }
-
-    /// Whether a cycle was closed while it was a plain customer.
-    pub fn was_plain(&self, cycle: CycleId) -> bool {
-        cycle < self.either(|plain| plain.until, |row| row.plain_until)
-    }
-
-    /// Whether bills of it are being computed, or are about to be.
-    pub fn is_busy(&self) -> bool {
-        let is_billing = |row: &RootRow| row.cycles.closing().is_some() || row.cycles.run.is_some();
-        self.either(|plain| plain.cut.is_some(), is_billing) || self.owes_shortfall()
-    }
-
-    pub(in crate::machine) fn owes_shortfall(&self) -> bool {
-        self.exception().is_some_and(|row| row.check_settled(row.cycles.open).is_err())
-    }
-
-    pub(in crate::machine) fn open_ordinal(&self) -> u32 {
-        self.either(|plain| plain.open().ordinal(), RootRow::open_ordinal)
-    }
-
-    pub fn check_not_halted(&self) -> Result<(), Refusal> {
-        self.either(|_| Ok(()), RootRow::check_not_halted)
-    }
-
-    #[inline]
-    fn either<'r, T>(&'r self, plain: impl FnOnce(&'r PlainRoot) -> T, exception: impl FnOnce(&'r RootRow) -> T) -> T {
-        match self {
-            Root::Plain(own) => plain(own),
-            Root::Exception(own) => exception(own),
-        }
-    }
-}
 
 /// Plain customers whose cycles stand alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -172,9 +50,15 @@ pub struct Roots {
     cohorts: Arc<BTreeMap<Cohort, u32>>,
     /// From when on a step is due for a cohort; `None`: never by itself.
     plain_due_at: Option<Timestamp>,
+    /// `None` before machine version 3, which packs no customer.
+    uses: Option<UseLog>,
 }
 
 impl Roots {
+    pub(in crate::machine) fn new(packs: bool) -> Roots {
+        Roots { uses: packs.then(UseLog::default), ..Roots::default() }
+    }
+
     pub fn len(&self) -> usize {
         self.all.len()
     }
@@ -192,9 +76,9 @@ impl Roots {
         self.all.iter().filter(|root| !root.is_deleted())
     }
 
-    /// The rows of exceptions and the tombstones of deleted customers, by number.
-    pub(in crate::machine) fn stored_rows(&self) -> impl Iterator<Item = &RootRow> {
-        self.all.iter().filter_map(Root::exception)
+    /// The rows of deleted customers.
+    pub(in crate::machine) fn tombstones(&self) -> impl Iterator<Item = &RootRow> {
+        self.all.iter().filter_map(Root::unpacked).filter(|row| row.hierarchy.is_tombstone())
     }
 
     /// Removes a deleted customer from the lists. Its tombstone keeps the number.
@@ -213,6 +97,17 @@ impl Roots {
     }
 
     /// Those that are not plain, with their numbers and in that order.
+    #[doc(hidden)]
+    pub fn not_plain(&self) -> impl Iterator<Item = (u32, &Root)> {
+        self.exceptions.iter().map(|(number, ())| (*number, &self[*number]))
+    }
+
+    /// The same without the packed ones; see [`Root::unpacked`].
+    pub(in crate::machine) fn unpacked(&self) -> impl Iterator<Item = (u32, &RootRow)> {
+        self.not_plain().filter_map(|(number, root)| Some((number, root.unpacked()?)))
+    }
+
+    /// The rows of all that are not plain. This unpacks them.
     pub fn exceptions(&self) -> impl Iterator<Item = (u32, &RootRow)> {
         self.exceptions.iter().map(|(number, ())| (*number, self.row(*number)))
     }
@@ -255,7 +150,10 @@ impl Roots {
             self.numbers.insert(root.name().clone(), number);
             match &root {
                 Root::Plain(plain) => self.join(Cohort::of(plain)),
-                Root::Exception(_) => self.exceptions.insert(number, ()),
+                _ => self.exceptions.insert(number, ()),
+            }
+            if root.unpacked().is_some() {
+                self.note_use(number);
             }
         }
         self.all.push(root);
@@ -269,7 +167,10 @@ impl Roots {
             self.leave(cohort);
             self.exceptions.insert(number, ());
             self.all[number as usize] = Root::Exception(Arc::new(row));
+        } else if let Root::Packed(packed) = &self[number] {
+            self.all[number as usize] = Root::Exception(packed.row().clone());
         }
+        self.note_use(number);
         let Root::Exception(row) = &mut self.all[number as usize] else { unreachable!("it became one just before") };
         Arc::make_mut(row)
     }
@@ -279,7 +180,7 @@ impl Roots {
         self.join(Cohort::of(&plain));
         match std::mem::replace(&mut self.all[number as usize], Root::Plain(plain)) {
             Root::Plain(before) => self.leave(Cohort::of(&before)),
-            Root::Exception(_) => self.exceptions.remove(&number),
+            _ => self.exceptions.remove(&number),
         }
     }
 
@@ -303,13 +204,61 @@ impl Roots {
                 let RootRow { series, newest, .. } = Arc::make_mut(row);
                 (series, newest)
             }
+            Root::Packed(packed) => {
+                let PackedRoot { series, newest, row, .. } = Arc::make_mut(packed);
+                row.take();
+                (series, newest)
+            }
         }
     }
 
     /// A frozen copy that stays as it is now.
     pub(in crate::machine) fn freeze(&mut self) -> Roots {
         let (numbers, exceptions, cohorts) = (self.numbers.clone(), self.exceptions.clone(), self.cohorts.clone());
-        Roots { all: self.all.freeze(), numbers, exceptions, cohorts, plain_due_at: self.plain_due_at }
+        Roots {
+            all: self.all.freeze(),
+            numbers,
+            exceptions,
+            cohorts,
+            plain_due_at: self.plain_due_at,
+            uses: self.uses.clone(),
+        }
+    }
+
+    pub(in crate::machine) fn packs(&self) -> bool {
+        self.uses.is_some()
+    }
+
+    pub(super) fn start_packing(&mut self) {
+        self.uses.get_or_insert_default();
+        self.unpacked().for_each(|(number, _)| self.note_use(number));
+    }
+
+    /// The customers that were unpacked or changed since the previous call.
+    pub(super) fn take_used(&self) -> BTreeSet<u32> {
+        self.uses.as_ref().map(UseLog::take).unwrap_or_default()
+    }
+
+    fn note_use(&self, number: u32) {
+        self.uses.iter().for_each(|uses| uses.add(number));
+    }
+
+    /// Packs a customer if it can be. One that was only read keeps its bytes.
+    pub(in crate::machine) fn pack(&mut self, number: u32) {
+        let (Some(uses), Some(root)) = (&self.uses, self.all.get_mut(number as usize)) else { return };
+        match root {
+            Root::Packed(packed) => drop(Arc::make_mut(packed).row.take()),
+            Root::Exception(row) if row.can_be_packed() => {
+                *root = Root::Packed(Arc::new(PackedRoot::new(row, &compress(row), number, uses)));
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds a customer from a snapshot. `bytes` are the compressed `row`.
+    pub(in crate::machine) fn push_packed(&mut self, row: &RootRow, bytes: &[u8]) -> u32 {
+        let packed = PackedRoot::new(row, bytes, self.len() as u32, self.uses.get_or_insert_default());
+        self.push(Root::Packed(Arc::new(packed)))
     }
 
     fn join(&mut self, cohort: Cohort) {

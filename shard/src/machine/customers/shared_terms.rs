@@ -4,11 +4,12 @@ use super::root_row::{ContractVersion, RootRow};
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
 use crate::base::time::CycleId;
+use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::ContractDocument;
 use crate::contract::shared::basis::TermsBasis;
 use crate::contract::shared::merge::{TermsSource, overrides};
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Clause, Contract};
 use crate::machine::state::LiveSlot;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::shared_terms::SharedTerms;
@@ -67,6 +68,21 @@ impl RootRow {
             None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
             merged => Ok(merged),
         })
+    }
+
+    /// The clauses of those terms, for a contract that is already parsed.
+    pub(in crate::machine) fn clauses_with(
+        &self,
+        own: &ContractDocument,
+        cycle: CycleId,
+        catalogue: &Catalogue,
+    ) -> Result<Vec<Clause>, Refusal> {
+        let (customer, first) = (&self.hierarchy.root, self.hierarchy.first);
+        let (shared, basis) = (&catalogue.shared, &self.terms_basis(Some(own), self.residence));
+        let merged = TermsSource { customer, first, cycle, own: Some(own), shared, basis }.merge()?;
+        let document = merged.as_ref().map_or(own, |(document, _)| document);
+        let contract = Contract::without_hash(document, None, None, &Work::trusting(0));
+        contract.map(|contract| contract.clauses).map_err(|problems| refusal_of(&problems))
     }
 
     /// The contract that a cycle has under some inputs, with any `shared` terms.

@@ -12,7 +12,7 @@ use crate::pricing::document_fee::FeePeriod;
 type CustomerTerms<'a> = (&'a Catalogue, &'a Calendar);
 
 /// The first cycle from `first` on with a day on a plan that has a fee.
-pub(super) fn first_paid_cycle(
+pub(in crate::machine) fn first_paid_cycle(
     contract: &Contract,
     (catalogue, calendar): CustomerTerms<'_>,
     first: CycleId,
@@ -27,7 +27,11 @@ pub(super) fn first_paid_cycle(
 }
 
 /// A coupon with an end loses the cycles of a trial.
-pub(super) fn early_coupon(coupon: &Clause, contract: &Contract, terms: CustomerTerms<'_>) -> Option<Problem> {
+pub(in crate::machine) fn early_coupon(
+    coupon: &Clause,
+    contract: &Contract,
+    terms: CustomerTerms<'_>,
+) -> Option<Problem> {
     let paid = first_paid_cycle(contract, terms, coupon.effective)
         .filter(|paid| *paid > coupon.effective && coupon.until.is_some())?;
     Some(warning(
@@ -37,7 +41,7 @@ pub(super) fn early_coupon(coupon: &Clause, contract: &Contract, terms: Customer
 }
 
 /// Tiers and fixed discounts restart with each billing cycle, even if a monthly plan renews on another day.
-pub(super) fn other_months(
+pub(in crate::machine) fn other_months(
     before: &[Phase<'_>],
     after: &[Phase<'_>],
     (catalogue, calendar): CustomerTerms<'_>,
@@ -70,7 +74,7 @@ pub fn sign_up_warning(phases: &[Phase<'_>], catalogue: &Catalogue, calendar: &C
 }
 
 /// A new plan or number of seats does not withdraw a cancellation.
-pub(super) fn still_cancelled(contract: &Contract, id: &str, phases: &[Phase<'_>]) -> Option<Problem> {
+pub(in crate::machine) fn still_cancelled(contract: &Contract, id: &str, phases: &[Phase<'_>]) -> Option<Problem> {
     let (_, plan) = contract.plans().find(|(subscription, _)| subscription.id.as_str() == id)?;
     let is_cancelled = plan.changes.iter().rev().find_map(|change| change.cancels)?;
     let end = phases.last()?.span.to.filter(|_| is_cancelled)?;
@@ -80,6 +84,6 @@ pub(super) fn still_cancelled(contract: &Contract, id: &str, phases: &[Phase<'_>
     ))
 }
 
-fn warning(message: String, help: &str) -> Problem {
+pub(in crate::machine) fn warning(message: String, help: &str) -> Problem {
     Problem { path: Vec::new(), message, help: Some(help.to_owned()), severity: Severity::Warning }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::contract_history::replaces;
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, SkuId};
 use crate::base::money::{Money, checked_sum};
@@ -265,12 +266,17 @@ fn changes_within_period<'a>(
 
 /// A close must never find more balances than are kept, so they are counted when a contract comes in, and when payers
 /// do: those that there are, and those that the versions which still govern may use.
-pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Option<&Contract>) -> Result<(), Refusal> {
+pub(in crate::machine) fn check_balances(
+    row: &RootRow,
+    payers: &[AccountId],
+    contract: Option<&Contract>,
+) -> Result<(), Refusal> {
     let kept = row.cycles.balances.keys().filter(|key| !key.is_of_catalogue());
     let mut names: BTreeSet<BalanceKey> = kept.cloned().collect();
     names.extend(contract.into_iter().flat_map(|contract| contract.balances(payers, BALANCES_MAX)));
     let governs = row.contracts.iter().rposition(|version| version.effective <= row.cycles.open).unwrap_or_default();
-    let governing = &row.contracts[governs.min(row.contracts.len())..];
+    let governing = row.contracts[governs..].chunk_by(|previous, next| replaces(next, previous));
+    let governing = Vec::from_iter(governing.filter_map(<[_]>::last));
     let bytes: usize = governing.iter().map(|version| version.document.len()).sum();
     if bytes > GOVERNING_BYTES_MAX {
         let detail = format!(

@@ -23,10 +23,12 @@ use super::wire_values::{
     hash, period_from_wire, period_to_wire, slot, text,
 };
 use crate::base::formats;
+use crate::base::id::AccountId;
 use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId, WaveName};
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
+use crate::contract::changes::request::CustomerChange;
 use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
@@ -180,11 +182,9 @@ fn to_wire(command: &Command) -> wire::Command {
             let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
             Kind::ActivateCatalogue(version_to_wire(name, &version))
         }
-        Command::IfMatch { root, etags, command } => Kind::IfMatch(wire::IfMatch {
-            root: root.to_string(),
-            etags: etags.clone(),
-            command: to_wire(command).into(),
-        }),
+        Command::IfMatch { root, etags, command } => Kind::IfMatch(wrapped(root, etags, command)),
+        Command::Audited { root, record, command } => Kind::Audited(wrapped(root, record, command)),
+        Command::ChangeCustomer(change) => Kind::ChangeCustomer(change.to_json()),
         Command::HoldCatalogue {
             name,
             hash,
@@ -285,6 +285,10 @@ fn to_wire(command: &Command) -> wire::Command {
     wire::Command { kind: Some(kind) }
 }
 
+fn wrapped(root: &AccountId, text: &str, command: &Command) -> wire::WrappedCommand {
+    wire::WrappedCommand { root: root.to_string(), text: text.to_owned(), command: to_wire(command).into() }
+}
+
 fn from_wire(command: wire::Command) -> Result<Command, String> {
     Ok(match command.kind.ok_or("a command has an unknown kind")? {
         Kind::Genesis(genesis) => Command::Genesis {
@@ -335,7 +339,13 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             changes_from: hold.changes_from.map(|day| Timestamp(day).check_range("day")).transpose().map_err(text)?,
             holds: hold.holds,
         },
-        Kind::IfMatch(wire::IfMatch { root, etags, command }) => {
+        Kind::ChangeCustomer(json) => {
+            Command::ChangeCustomer(CustomerChange::from_json(&json).map_err(|error| error.to_string())?.into())
+        }
+        Kind::Audited(wire::WrappedCommand { root, text: record, command }) => {
+            Command::Audited { root: account(&root)?, record, command: Box::new(from_wire(*command)?) }
+        }
+        Kind::IfMatch(wire::WrappedCommand { root, text: etags, command }) => {
             Command::IfMatch { root: account(&root)?, etags, command: Box::new(from_wire(*command)?) }
         }
 

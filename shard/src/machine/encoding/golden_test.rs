@@ -21,6 +21,7 @@ use super::codec::{Entry, decode_entry};
 use crate::account::document::HierarchyDocument;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{ShardId, Slot};
+use crate::base::money::Money;
 use crate::base::profile::ProfileChange;
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::BillBody;
@@ -29,7 +30,9 @@ use crate::billing::invoicing::cycle::Status;
 use crate::billing::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
 use crate::books::action::{BooksCommand, SlotAction};
 use crate::books::notify::watch::WatchRule;
+use crate::contract::changes::request::ChangeRequest;
 use crate::contract::document::ContractDocument;
+use crate::contract::grant_request::GrantRequest;
 use crate::machine::command::*;
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
@@ -122,6 +125,18 @@ fn history() -> Vec<TestShard> {
     let etag = store.shard.state.view().etag(&account("globex")).unwrap();
     let document = hierarchy("globex", "2024-09", r#","accounts":[{"id":"g"},{"id":"h"}]"#);
     store.shard.ok(Command::PutHierarchy { document, job: String::new() }.if_match(&account("globex"), &etag));
+
+    // A top-up issues its invoice, and the second one has an audit record.
+    for id in ["first", "second"] {
+        let top_up = GrantRequest::TopUp { id: id.into(), prepayment: None, amount: Money::ONE, is_automatic: false };
+        let command = store.propose(ChangeRequest::Grant(top_up)).unwrap().unwrap();
+        let audited = Command::Audited {
+            root: account("acme"),
+            record: r#""who":"app""#.into(),
+            command: command.clone().into(),
+        };
+        assert!(store.execute(if id == "first" { command } else { audited }).unwrap().1.is_some());
+    }
 
     // Account b transfers to globex before October closes.
     let transfer = AccountTransfer {
@@ -324,6 +339,10 @@ impl Replay {
         }
         self.index += 1;
         let applied = self.state.apply(self.index, bytes, &self.blobs).expect("an entry applies for good");
+        if let [Effect::ContentMade { hash, bytes, .. }, Effect::TopUpInvoiced, ..] = &applied.effects[..] {
+            self.bodies.insert(*hash, decode(bytes).unwrap());
+            self.billed.push(*hash);
+        }
         self.effects.extend(applied.effects);
     }
 
@@ -440,6 +459,8 @@ fn kind(command: &Command) -> &'static str {
         Command::Offboard(_) => "offboard",
         Command::TakeOver(_) => "take-over",
         Command::IfMatch { .. } => "if-match",
+        Command::ChangeCustomer(_) => "change-customer",
+        Command::Audited { .. } => "audited",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -447,7 +468,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 35;
+const KINDS: usize = 37;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -3,7 +3,9 @@
 pub mod codec;
 mod codec_outcome;
 pub mod snapshot;
+mod snapshot_customers;
 pub(super) mod snapshot_cycles;
+pub(super) mod snapshot_root;
 pub(super) mod snapshot_rows;
 pub(super) mod snapshot_slot;
 pub mod wire;

@@ -1,6 +1,5 @@
-//! A hierarchy's cycles <-> snapshot, and what their billing runs froze.
+//! A hierarchy's cycles <-> snapshot.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::wire;
@@ -15,7 +14,6 @@ use crate::base::time::Timestamp;
 use crate::billing::invoicing::cycle::{
     BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, ScheduleProgress, Unbillable,
 };
-use crate::machine::state::{FrozenCounters, SlotData};
 
 pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
     let cut = |cut: &CutCycle| {
@@ -171,18 +169,4 @@ pub(in crate::machine) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Resul
         };
     }
     Ok(restored)
-}
-
-/// Every root with a billing run has its series here, if there are any.
-pub(super) fn restore_frozen(
-    data: &SlotData,
-    series: Vec<wire_state::FrozenSeries>,
-) -> Result<BTreeMap<u32, FrozenCounters>, String> {
-    let with_run = data.roots.exceptions().filter(|(_, row)| row.cycles.run.is_some());
-    let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number, Vec::new())).collect();
-    for own in series {
-        let of_root = frozen.get_mut(&own.root).ok_or("frozen counters refer to a billing run that is missing")?;
-        of_root.push(own.series.ok_or("a series that was frozen for a billing run has no data")?);
-    }
-    Ok(frozen.into_iter().map(|(number, series)| (number, FrozenCounters::Packed(Arc::new(series)))).collect())
 }

@@ -1,27 +1,16 @@
-//! The rows of a snapshot: series, cells, kept entries, meters, producers and hierarchies <-> their messages.
+//! The rows of a snapshot: series, cells, kept entries, meters and producers <-> their messages.
 
 use std::sync::Arc;
 
 use prost::Message;
 
-use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use super::wire_meters::{bucket_from_wire, bucket_to_wire, change_from_wire, change_to_wire};
 use super::wire_state;
-use super::wire_values::{
-    account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
-};
-use crate::account::document::{Close, Grace, Interim};
-use crate::account::parts::{AccountParts, Parts, TermParts};
-use crate::account::tree::Hierarchy;
-use crate::base::calendar::{Calendar, ZoneOffsetDocument};
+use super::wire_values::text;
 use crate::base::formats;
-use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
-use crate::base::residence::Residence;
-use crate::base::time::Timestamp;
+use crate::base::id::MeterId;
 use crate::base::zigzag;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::machine::plain::plain_extras::OwnDocuments;
-use crate::machine::state::{AutomaticBills, ContractVersion, MeterRow, RootRow};
+use crate::machine::state::MeterRow;
 use crate::pricing::aggregation::AGGREGATIONS;
 use crate::pricing::document::{LevelDocument, LevelRecords, LevelWeigh};
 use crate::pricing::document_record::EachRecord;
@@ -29,7 +18,7 @@ use crate::usage::counter::SideCell;
 use crate::usage::deduplication::Producer;
 use crate::usage::numbers::{NumberRange, Numbers};
 use crate::usage::observation::{Observation, ObservationKey};
-use crate::usage::series::{Dimensions, NONE};
+use crate::usage::series::Dimensions;
 
 /// First byte of a part.
 pub const FORMAT: u8 = formats::SNAPSHOT_PART.newest as u8;
@@ -183,20 +172,6 @@ fn each_record_from_wire(meter: &wire_state::Meter) -> Result<Option<EachRecord>
     Ok(Some(EachRecord { minimum, step, sizes }))
 }
 
-pub(super) fn calendar_to_wire(calendar: &Calendar) -> Vec<u8> {
-    let json = || serde_json::to_vec(&(calendar.day(), calendar.zone(), calendar.listed())).expect("these serialize");
-    if calendar.is_default() { Vec::new() } else { json() }
-}
-
-pub(super) fn calendar_from_wire(json: &[u8]) -> Result<Calendar, String> {
-    if json.is_empty() {
-        return Ok(Calendar::default());
-    }
-    let (day, zone, listed): (u8, Option<String>, Vec<ZoneOffsetDocument>) =
-        serde_json::from_slice(json).map_err(text)?;
-    Calendar::new(Some(day), zone.as_deref(), &listed)
-}
-
 pub(super) fn producer_to_wire(producer: &Producer) -> wire_state::Producer {
     let mut before = 0;
     let mut less = |number: u64| number.wrapping_sub(std::mem::replace(&mut before, number));
@@ -228,178 +203,6 @@ pub(super) fn producer_from_wire(producer: &wire_state::Producer) -> Producer {
     let contents: Vec<(u64, u32)> = producer.contents.chunks_exact(2).map(|pair| (pair[0], pair[1] as u32)).collect();
     let contents = Some(contents).filter(|contents| !contents.is_empty()).map(Arc::new);
     Producer { name: producer.name.as_str().into(), numbers, cycle: producer.cycle, contents }
-}
-
-pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
-    wire_state::Root {
-        hierarchy: Some(hierarchy_to_wire(row.hierarchy.parts())),
-        document: row.document.to_vec(),
-        catalogue: row.catalogue.into(),
-        contracts: row.contracts.iter().map(contract_to_wire).collect(),
-        cycles: Some(cycles_to_wire(&row.cycles)),
-        jobs: row.jobs.iter().map(|job| job.to_vec()).collect(),
-        halted: row.halted,
-        plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
-        is_imported: row.is_imported,
-        residence: row.residence.code(),
-    }
-}
-
-/// The documents of a plain customer have the form of a root without cycles.
-pub(super) fn documents_to_wire(documents: &OwnDocuments) -> wire_state::Root {
-    wire_state::Root {
-        hierarchy: documents.hierarchy.as_ref().map(|own| hierarchy_to_wire(own.parts())),
-        document: documents.document.to_vec(),
-        contracts: documents.contracts.iter().map(contract_to_wire).collect(),
-        jobs: documents.jobs.iter().map(|job| job.to_vec()).collect(),
-        ..wire_state::Root::default()
-    }
-}
-
-fn contract_to_wire(contract: &ContractVersion) -> wire_state::Contract {
-    wire_state::Contract {
-        version: contract.version,
-        hash: contract.hash.to_vec(),
-        effective: contract.effective.ordinal(),
-        until: contract.until.map(|until| until.ordinal()),
-        document: contract.document.to_vec(),
-        stages: contract.stages,
-        automatic: u32::from(contract.automatic.purchases)
-            | u32::from(contract.automatic.shortfalls) << 1
-            | u32::from(contract.automatic.top_ups) << 2,
-    }
-}
-
-pub(super) fn documents_from_wire(root: &wire_state::Root) -> Result<OwnDocuments, String> {
-    let contract = |contract: &wire_state::Contract| {
-        Ok::<_, String>(ContractVersion {
-            version: contract.version,
-            hash: hash(&contract.hash)?,
-            effective: cycle(contract.effective)?,
-            until: contract.until.map(cycle).transpose()?,
-            document: contract.document.as_slice().into(),
-            stages: contract.stages,
-            automatic: AutomaticBills {
-                purchases: contract.automatic & 1 != 0,
-                shortfalls: contract.automatic & 2 != 0,
-                top_ups: contract.automatic & 4 != 0,
-            },
-        })
-    };
-    let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long"));
-    Ok(OwnDocuments {
-        hierarchy: root.hierarchy.as_ref().map(hierarchy_from_wire).transpose()?.map(Arc::new),
-        document: hash(&root.document)?,
-        jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
-        contracts: root.contracts.iter().map(contract).collect::<Result<_, _>>()?,
-    })
-}
-
-pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String> {
-    let OwnDocuments { hierarchy, document, jobs, contracts } = documents_from_wire(root)?;
-    let hierarchy = hierarchy.ok_or("a customer's hierarchy is missing")?;
-    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a customer's billing cycles are missing")?)?;
-    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ends_on: hierarchy.ends_on, ..cycles });
-    Ok(RootRow {
-        plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
-        hierarchy,
-        document,
-        catalogue: root.catalogue as u16,
-        contracts: Arc::new(contracts),
-        cycles,
-        jobs,
-        is_imported: root.is_imported,
-        residence: Residence::from_code(root.residence)?,
-        series: 0,
-        newest: NONE,
-        halted: root.halted,
-    })
-}
-
-pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
-    let terms = |terms: &[TermParts]| {
-        let term = |term: &TermParts| {
-            [term.since.ordinal(), term.payer.into(), term.group.map_or(0, |group| u32::from(group) + 1)]
-        };
-        terms.iter().flat_map(term).collect()
-    };
-    wire_state::Hierarchy {
-        root: parts.root.to_string(),
-        catalogue: parts.catalogue.to_string(),
-        currency: parts.currency.map_or(String::new(), |currency| currency.to_string()),
-        first: parts.first.ordinal(),
-        manual: parts.close == Close::Manual,
-        grace_hours: parts.grace.hours,
-        calendar: calendar_to_wire(&parts.calendar),
-        ends_on: parts.ends_on.map(|day| day.0),
-        wave: parts.wave.as_ref().map(ToString::to_string),
-        live_from: parts.live_from.map(|cycle| cycle.ordinal()),
-        payers: parts.payers.iter().map(ToString::to_string).collect(),
-        groups: parts.groups.iter().map(ToString::to_string).collect(),
-        interim_days: parts.interim.days.iter().map(|day| u32::from(*day)).collect(),
-        interim_spend: parts.interim.spend.map_or(Vec::new(), money_to_wire),
-        accounts: parts
-            .accounts
-            .iter()
-            .map(|account| wire_state::Account {
-                id: account.id.to_string(),
-                bounded: account.periods.is_some(),
-                periods: account.periods.iter().flatten().map(period_to_wire).collect(),
-                terms: terms(&account.terms),
-            })
-            .collect(),
-    }
-}
-
-impl wire_state::Hierarchy {
-    /// For tools that read an image outside a node.
-    pub fn to_tree(&self) -> Result<Hierarchy, String> {
-        hierarchy_from_wire(self)
-    }
-}
-
-pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<Hierarchy, String> {
-    let term = |term: &[u32]| {
-        let group = term[2].checked_sub(1).map(u16::try_from).transpose().map_err(text)?;
-        Ok::<_, String>(TermParts { since: cycle(term[0])?, payer: u16::try_from(term[1]).map_err(text)?, group })
-    };
-    let member = |member: &wire_state::Account| {
-        Ok::<_, String>(AccountParts {
-            id: account(&member.id)?,
-            periods: member.bounded.then(|| member.periods.iter().map(period_from_wire).collect()),
-            terms: member.terms.chunks_exact(3).map(term).collect::<Result<_, _>>()?,
-        })
-    };
-    let currency = Some(hierarchy.currency.as_str()).filter(|code| !code.is_empty());
-    let groups = hierarchy.groups.iter().map(|group| GroupName::new(group).map_err(text));
-    let parts = Parts {
-        root: account(&hierarchy.root)?,
-        catalogue: CatalogueName::new(&hierarchy.catalogue).map_err(text)?,
-        currency: currency.map(Currency::new).transpose().map_err(text)?,
-        first: cycle(hierarchy.first)?,
-        close: if hierarchy.manual { Close::Manual } else { Close::Automatic },
-        grace: Grace { hours: hierarchy.grace_hours },
-        calendar: calendar_from_wire(&hierarchy.calendar)?,
-        ends_on: hierarchy.ends_on.map(Timestamp),
-        wave: hierarchy.wave.as_deref().map(str::parse).transpose().map_err(text)?,
-        live_from: hierarchy.live_from.map(cycle).transpose()?,
-        interim: Interim {
-            days: hierarchy
-                .interim_days
-                .iter()
-                .map(|day| u8::try_from(*day).map_err(text))
-                .collect::<Result<_, _>>()?,
-            spend: Some(&hierarchy.interim_spend)
-                .filter(|bytes| !bytes.is_empty())
-                .map(|bytes| money_from_wire(bytes))
-                .transpose()?,
-        },
-        payers: hierarchy.payers.iter().map(|payer| account(payer)).collect::<Result<_, _>>()?,
-        groups: groups.collect::<Result<_, _>>()?,
-        accounts: hierarchy.accounts.iter().map(member).collect::<Result<_, _>>()?,
-    };
-    Hierarchy::from_parts(parts)
-        .ok_or_else(|| "a hierarchy's accounts do not match its payers and billing groups".to_owned())
 }
 
 /// The bytes of a part: its format and its checksum come first.

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::snapshot_cycles::restore_frozen;
+use super::snapshot_customers::{restore_customer, restore_frozen, write_customers};
 use super::snapshot_rows::{
     cell_from_wire, cell_to_wire, dimensions_from_wire, dimensions_to_wire, meter_from_wire, meter_to_wire,
-    observation_from_wire, observation_to_wire, producer_from_wire, producer_to_wire, root_from_wire, root_to_wire,
-    with_checksum,
+    observation_from_wire, observation_to_wire, producer_from_wire, producer_to_wire, with_checksum,
 };
 use super::wire;
 use super::wire_ids::{mark_from_wire, mark_to_wire, read_queues, run_from_wire, run_to_wire, write_queues};
@@ -20,7 +19,7 @@ use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
 use crate::books::storage::slot_books::SlotBooks;
 use crate::machine::customers::profile_table::ProfileTable;
-use crate::machine::customers::roots::Root;
+use crate::machine::customers::roots::{Root, Roots};
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::numbering::register::NumberRegister;
@@ -58,6 +57,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         forgotten_until: data.deduplication.departed.everybody,
         looked_at: data.deduplication.departed.looked_at,
         expired_ids: data.deduplication.recent.expired.map(mark_to_wire),
+        packs_customers: data.roots.packs(),
         level_records_made: data.level_records().made(),
         ..wire_state::SlotPart::default()
     };
@@ -66,10 +66,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
 
 /// The long lists, in parts of [`PART_ROWS`].
 fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    // A root may hold a million accounts, so each is a part of its own.
-    for row in data.roots.stored_rows() {
-        put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
-    }
+    write_customers(&data.roots, put);
     write_plain(data, put);
     data.customer_profiles
         .write(&mut |part| put(wire_state::SlotPart { customer_profiles: vec![part], ..Default::default() }));
@@ -240,12 +237,12 @@ fn in_parts<T>(
     }
 }
 
-pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) -> Result<LiveSlot, String> {
+pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profiles) -> Result<LiveSlot, String> {
     let mut data = SlotData::new(slot(part.slot)?, part.generation);
     let catalogues = part.catalogues.iter().map(|name| CatalogueName::new(name).map_err(text));
     data.catalogues = Arc::new(catalogues.collect::<Result<_, _>>()?);
     data.meters = Arc::new(part.meters.iter().map(meter_from_wire).collect::<Result<_, _>>()?);
-    restore_roots(&mut data, &part, profiles)?;
+    restore_roots(&mut data, &mut part, profiles)?;
     data.customer_profiles = ProfileTable::read(&part.customer_profiles, data.roots.len())?;
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
@@ -278,23 +275,25 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     Ok(LiveSlot::new(data))
 }
 
-fn restore_roots(data: &mut SlotData, part: &wire_state::SlotPart, profiles: &mut Profiles) -> Result<(), String> {
+fn restore_roots(data: &mut SlotData, part: &mut wire_state::SlotPart, profiles: &mut Profiles) -> Result<(), String> {
     let plain = part.plain.as_ref().map(|plain| plain.read(&data.catalogues, profiles)).transpose()?;
-    let (mut plain, mut exceptions) = (plain.unwrap_or_default().into_iter().peekable(), part.roots.iter());
+    let (mut plain, mut exceptions) =
+        (plain.unwrap_or_default().into_iter().peekable(), std::mem::take(&mut part.roots).into_iter());
+    data.roots = Roots::new(part.packs_customers);
     while plain.len() + exceptions.len() > 0 {
-        let root = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
-            Some((_, plain)) => Root::Plain(plain),
+        let number = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
+            Some((_, plain)) => data.roots.push(Root::Plain(plain)),
             None => {
-                Root::Exception(root_from_wire(exceptions.next().ok_or("the customer numbers have a gap")?)?.into())
+                let row = exceptions.next().ok_or("the customer numbers have a gap")?;
+                restore_customer(&mut data.roots, row, &part.zones)?
             }
         };
+        let root = &data.roots[number];
         let catalogue = data.catalogues.get(usize::from(root.catalogue()));
-        let is_known =
-            catalogue.is_some_and(|name| root.exception().is_none_or(|row| row.hierarchy.catalogue == *name));
-        if !is_known || data.roots.len() >= Meta::ROOTS_MAX {
+        let is_known = catalogue.is_some_and(|name| root.own_hierarchy().is_none_or(|tree| tree.catalogue == *name));
+        if !is_known || data.roots.len() > Meta::ROOTS_MAX {
             return Err("a customer refers to a missing catalogue, or the slot has too many customers".to_owned());
         }
-        data.roots.push(root);
     }
 
     let bills = part.plain.iter().flat_map(|plain| plain.bills.chunks_exact(2));

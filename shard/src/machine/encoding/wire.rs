@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50, 55, 56"
+                33, 34, 40, 45, 50, 55, 56, 57, 58"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -94,17 +94,22 @@ pub mod command {
         #[prost(bytes, tag = "55")]
         TakeOver(Vec<u8>),
         #[prost(message, tag = "56")]
-        IfMatch(super::IfMatch),
+        IfMatch(super::WrappedCommand),
+        #[prost(bytes, tag = "57")]
+        ChangeCustomer(Vec<u8>),
+        #[prost(message, tag = "58")]
+        Audited(super::WrappedCommand),
     }
 }
 
 #[derive(Clone, PartialEq, Message)]
 #[non_exhaustive]
-pub struct IfMatch {
+pub struct WrappedCommand {
     #[prost(string, tag = "1")]
     pub root: String,
+    /// The ETags, or the audit record.
     #[prost(string, tag = "2")]
-    pub etags: String,
+    pub text: String,
     #[prost(message, required, boxed, tag = "3")]
     pub command: Box<Command>,
 }

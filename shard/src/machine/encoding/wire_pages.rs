@@ -123,3 +123,11 @@ pub struct PlainPage {
     #[prost(string, repeated, tag = "6")]
     pub patterns: Vec<String>,
 }
+
+/// The end of a cycle's record. Its tag is not used by `wire_state::Cycles`, so each reader skips the other part.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::machine) struct RecordContracts {
+    /// The replaced amendments that the cycle's bills name.
+    #[prost(message, repeated, tag = "30")]
+    pub contracts: Vec<super::wire_state::Contract>,
+}

@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
 
-use super::snapshot_rows::{calendar_from_wire, calendar_to_wire, documents_from_wire, documents_to_wire};
+use super::snapshot_root::{documents_from_wire, documents_to_wire};
 pub use super::wire::{BilledPlain, CutPlain, Enrol, Profile};
 pub use super::wire_plain_rows::{PlainCut, PlainExtras, PlainRoots, SharedTerms};
 use super::wire_values::{
@@ -17,6 +17,7 @@ use super::wire_values::{
 };
 use super::{wire, wire_state};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
+use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, Currency, Slot, WaveName};
 use crate::base::money::Money;
@@ -62,7 +63,7 @@ impl Enrol {
         let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0, wave };
         let (names, days) = customers.iter().map(|(name, day)| (name.to_string(), *day)).unzip();
         let (profiles, is_start_implied) = (enrolment.profiles.clone(), enrolment.is_start_implied);
-        let (zone, dates) = (calendar_to_wire(&enrolment.zone), enrolment.dates.clone());
+        let (zone, dates) = (enrolment.zone.packed_zone().to_vec(), enrolment.dates.clone());
         Enrol { profile, first: first.ordinal(), names, days, profiles, is_start_implied, zone, dates }
     }
 
@@ -83,7 +84,7 @@ impl Enrol {
             profiles: self.profiles,
             is_start_implied: self.is_start_implied,
             wave,
-            zone: calendar_from_wire(&self.zone)?,
+            zone: Calendar::from_packed_zone(1, &self.zone)?,
             dates: self.dates,
         }))
     }

@@ -195,6 +195,10 @@ pub struct SlotPart {
     pub inherited_producers: Vec<KnownFrom>,
     #[prost(fixed64, repeated, tag = "48")]
     pub inherited_ids: Vec<u64>,
+    #[prost(bool, tag = "49")]
+    pub packs_customers: bool,
+    #[prost(bytes = "vec", repeated, tag = "50")]
+    pub zones: Vec<Vec<u8>>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -278,6 +282,16 @@ pub struct Root {
     pub plain_cycles: u32,
     #[prost(bool, tag = "9")]
     pub is_imported: bool,
+    #[prost(bytes = "vec", tag = "10")]
+    pub past_grants: Vec<u8>,
+    /// The fields other than the hierarchy and its calendar, compressed.
+    #[prost(bytes = "vec", tag = "11")]
+    pub packed: Vec<u8>,
+    /// A position in the slot's `zones`. With `billing_day`, it replaces the calendar of the hierarchy.
+    #[prost(uint32, optional, tag = "12")]
+    pub zone: Option<u32>,
+    #[prost(uint32, tag = "13")]
+    pub billing_day: u32,
     #[prost(uint32, tag = "40")]
     pub residence: u32,
 }
@@ -346,6 +360,8 @@ pub struct Contract {
     /// 1 has purchases, 2 bills shortfalls by themselves.
     #[prost(uint32, tag = "6")]
     pub automatic: u32,
+    #[prost(bool, tag = "7")]
+    pub is_amendment: bool,
     #[prost(uint32, tag = "20")]
     pub stages: u32,
 }

@@ -144,6 +144,7 @@ pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
         Cause::Spend(amount) => wire::Cause { amount: money_to_wire(*amount), ..kind(4) },
         Cause::Purchases => kind(5),
         Cause::Shortfall => kind(6),
+        Cause::TopUp => kind(10),
         Cause::Refund(refund) => wire::Cause {
             amount: money_to_wire(refund.amount),
             payer: refund.payer.to_string(),
@@ -200,6 +201,7 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
         4 => Cause::Spend(money_from_wire(&cause.amount)?),
         5 => Cause::Purchases,
         6 => Cause::Shortfall,
+        10 => Cause::TopUp,
         7 => Cause::Refund(Refund {
             payer: account(&cause.payer)?,
             number: cause.number,

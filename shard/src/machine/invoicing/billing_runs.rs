@@ -18,7 +18,7 @@ use crate::machine::command::{Done, Effect};
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_state;
 use crate::machine::query::View;
-use crate::machine::state::{Blobs, FrozenCounters, RootRow, SlotData, State};
+use crate::machine::state::{Blobs, FrozenCounters, LiveSlot, RootRow, SlotData, State};
 use crate::pricing::catalogue::Catalogue;
 
 /// The index of a run that is only previewed. It has no log entry, and reads the current counters.
@@ -41,17 +41,26 @@ impl State {
         if step.changed {
             let (live, number) = self.root_mut(root)?;
             *live.row_mut(number) = row;
-            let frozen = if reads_counters(&step.now.cause) {
-                let copy = live.freeze();
-                live.thaw();
-                FrozenCounters::Slot(copy)
-            } else {
-                FrozenCounters::Packed(Arc::default())
-            };
-            Arc::make_mut(&mut live.data.frozen).insert(number, frozen);
-            effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
+            live.hand_over_run(number, effects);
         }
         Ok(Done::Cut { index: step.now.index, at: step.now.at, ended_grace: false })
+    }
+}
+
+impl LiveSlot {
+    /// Freezes the counters of a run that has just started, and has every replica compute its bills.
+    pub(in crate::machine) fn hand_over_run(&mut self, number: u32, effects: &mut Vec<Effect>) {
+        let row = self.data.roots.row(number);
+        let run = row.cycles.run.as_ref().expect("the run has started");
+        effects.push(Effect::CycleCut { slot: self.data.slot, root: row.hierarchy.root.clone(), cycle: run.cycle });
+        let frozen = if reads_counters(&run.cause) {
+            let copy = self.freeze();
+            self.thaw();
+            FrozenCounters::Slot(copy)
+        } else {
+            FrozenCounters::Packed(Arc::default())
+        };
+        Arc::make_mut(&mut self.data.frozen).insert(number, frozen);
     }
 }
 

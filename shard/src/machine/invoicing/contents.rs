@@ -9,7 +9,6 @@ use crate::base::hash::Hash;
 use crate::base::id::Slot;
 use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Phase;
 use crate::machine::query::View;
 use crate::usage::id_runs::{ID_RUN_SLOT, IdRun, time_of};
 
@@ -60,15 +59,24 @@ impl ContentId {
 impl View {
     /// The cycles of which the state names anything.
     pub fn billed_cycles(&self) -> BTreeSet<CycleId> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions());
-        rows.flat_map(|(_, row)| {
-            let closed = row.cycles.cut.iter().filter(|cut| cut.phase != Phase::Closing).map(|cut| cut.cycle);
-            closed.chain(row.cycles.off_cycle.iter().map(|own_run| own_run.run.cycle))
-        })
-        .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
-        .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
-        .chain(self.id_run_contents().map(|id| id.cycle))
-        .collect()
+        let mut cycles = BTreeSet::new();
+        for (_, root) in self.slots.values().flat_map(|slot| slot.roots.not_plain()) {
+            let in_memory = || std::iter::successors(Some(root.oldest_in_memory()), |cycle| Some(cycle.next()));
+            cycles.extend(in_memory().take_while(|cycle| *cycle < root.closing().unwrap_or(root.open())));
+            let is_covered = root.summary().is_some_and(|summary| {
+                let count = (summary.newest_billed.ordinal() + 1).saturating_sub(summary.oldest_in_memory.ordinal());
+                in_memory().take(count as usize).all(|cycle| cycles.contains(&cycle))
+            });
+            if !is_covered {
+                cycles.extend(root.peek().cycles.off_cycle.iter().map(|bills| bills.run.cycle));
+            }
+        }
+        cycles
+            .into_iter()
+            .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
+            .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
+            .chain(self.id_run_contents().map(|id| id.cycle))
+            .collect()
     }
 
     /// The runs of record ids that the shard has, or that its slots carry.
@@ -87,7 +95,10 @@ impl View {
     pub fn contents_of(&self, cycle: CycleId) -> Vec<ContentId> {
         let mut contents = self.pages_of(cycle);
         for slot in self.slots.values() {
-            let named = slot.roots.exceptions().flat_map(|(_, row)| row.cycles.contents_of(cycle));
+            let billed = slot.roots.not_plain().filter(|(_, root)| {
+                root.summary().is_none_or(|summary| (summary.oldest_in_memory..=summary.newest_billed).contains(&cycle))
+            });
+            let named = billed.flat_map(|(_, root)| Vec::from_iter(root.peek().cycles.contents_of(cycle)));
             let of_books = slot.books.contents().filter(|own| own.0 == cycle).map(|(_, hash)| hash);
             contents.extend(named.chain(of_books).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }

@@ -144,7 +144,7 @@ impl State {
 }
 
 /// The bills that were just recorded, with their envelopes; `None` where there are none.
-fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
+pub(in crate::machine) fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
     let (bills, run, inputs) = match billed.run {
         Some(index) => {
             let OffCycleBills { run, bills, .. } = cycles.off_cycle.last().filter(|own| own.run.index == index)?;

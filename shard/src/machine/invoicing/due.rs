@@ -2,15 +2,24 @@
 //! each of its hierarchies has to be looked at again, so that a look costs what is due and not what exists. None of
 //! this is part of the state proper: after a restart all are looked at once.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::Xxh3;
+
 #[cfg(test)]
 use super::timetable::Timetable;
-use super::timetable::{FOLDING, NEVER};
-use crate::base::id::{AccountId, Slot};
+use super::timetable::{FOLDING, NEVER, NOW};
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, CatalogueName, Slot};
 use crate::base::money::Money;
-use crate::base::time::{CycleId, DAY, MINUTE, Timestamp};
+use crate::base::time::{CycleId, DAY, HOUR, MINUTE, Timestamp};
+use crate::billing::invoicing::billing_run::Plan;
+use crate::billing::invoicing::cycle::newest_counting;
 use crate::billing::invoicing::kind::Cause;
-use crate::machine::state::{LiveSlot, RootRow, State};
+use crate::machine::state::{CatalogueVersion, LiveSlot, RootRow, SlotData, State, governing};
 use crate::placement::{SLOTS, slot_of};
+use crate::pricing::catalogue::Catalogue;
 
 /// What can be done for a cycle now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,9 +75,20 @@ struct Look {
     machine: u32,
 }
 
+/// A shard's catalogue versions, and their compiled forms.
+#[derive(Clone, Copy)]
+struct Catalogues<'a>(&'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>, &'a BTreeMap<Hash, Arc<Catalogue>>);
+
+impl Catalogues<'_> {
+    fn plan_of<'r>(self, row: &'r RootRow, now: Timestamp) -> (Plan<'r>, Timestamp) {
+        let version = |cycle| governing(self.0.get(&row.hierarchy.catalogue)?, &row.hierarchy.root, cycle);
+        row.plan_with(now, &|cycle| self.1.get(&version(cycle)?.hash).cloned())
+    }
+}
+
 impl RootRow {
     /// The next step for it at a time. One thing is done at a time, the most urgent.
-    fn due(&self, now: Timestamp) -> Option<(CycleId, DueStep)> {
+    fn due(&self, plan: Plan<'_>, now: Timestamp) -> Option<(CycleId, DueStep)> {
         if self.halted.is_some() {
             return None;
         }
@@ -83,7 +103,7 @@ impl RootRow {
         let may_cut = is_over && !cycles.is_unbillable(cycles.open, now);
 
         // A cut waits for what is billed before it, but not for a stored cycle: that one's page may be lost.
-        let run = cycles.run_due(self.plan(now), now).filter(|(cycle, _)| !(may_cut && cycles.is_stored(*cycle)));
+        let run = cycles.run_due(plan, now).filter(|(cycle, _)| !(may_cut && cycles.is_stored(*cycle)));
         if let Some((cycle, cause)) = run {
             return Some((cycle, if cycles.is_stored(cycle) { DueStep::Recall } else { DueStep::BillingRun(cause) }));
         }
@@ -105,12 +125,13 @@ impl RootRow {
             let corrections = self.cycles.late.keys().filter_map(|cycle| self.cycles.correction_due_at(*cycle));
             return corrections.filter(|at| *at > now).fold(cut, Ord::min);
         }
-        let goes_by_days =
-            !self.hierarchy.interim.days.is_empty() || self.contracts.iter().any(|version| version.automatic.purchases);
+        if self.hierarchy.interim.days.is_empty() {
+            return cut;
+        }
         let calendar = &self.hierarchy.calendar;
         let tomorrow =
             calendar.instant(Timestamp(calendar.local(now).0.div_euclid(DAY).saturating_add(1).saturating_mul(DAY)));
-        if goes_by_days { cut.min(tomorrow) } else { cut }
+        cut.min(tomorrow)
     }
 
     /// Its name and current cycle, if a prepayment may top itself up now.
@@ -121,20 +142,44 @@ impl RootRow {
     }
 
     /// The threshold that its open cycle may have come to.
-    fn threshold(&self, slot: Slot, now: Timestamp) -> Option<Threshold> {
+    fn threshold(&self, slot: Slot, catalogues: Catalogues<'_>, now: Timestamp) -> Option<Threshold> {
         let (spend, cycles) = (self.hierarchy.interim.spend?, &self.cycles);
         let is_free = !cycles.is_unbillable(cycles.open, now)
-            && self.due(now).is_none()
+            && self.due(catalogues.plan_of(self, now).0, now).is_none()
             && self.halted.is_none()
             && cycles.calendar.instants(cycles.open).contains(now);
         is_free.then(|| Threshold { slot, root: self.hierarchy.root.clone(), cycle: cycles.open, spend })
     }
 }
 
+impl SlotData {
+    /// A hash that changes with a customer's usage and payments, and every hour. It spares an idle wallet the rating
+    /// when a neighbour in its slot is written to.
+    fn activity(&self, root: u32, now: Timestamp) -> u64 {
+        let (row, mut hash) = (&self.roots[root], Xxh3::new());
+        let counting = row.open().ordinal()..=newest_counting(row.open(), now.cycle().ordinal());
+        hash.update(&(now.0 / HOUR).to_le_bytes());
+        for series in self.series.members_from(row.newest()).flat_map(|member| self.series.series_of(member)) {
+            for (_, cell) in counting.clone().flat_map(|cycle| self.cells(series, cycle)) {
+                hash.update(&cell.value.to_le_bytes());
+                hash.update(&cell.records.to_le_bytes());
+            }
+        }
+        hash.update(&row.late_records().to_le_bytes());
+        self.books.payers_of(root).for_each(|(_, payer)| hash.update(payer.0));
+        hash.digest()
+    }
+}
+
 impl LiveSlot {
     /// Adds what is due of the hierarchies from number `from` up to `until`, `max` at most; the number behind the last
     /// that was looked at.
-    fn due(&mut self, (from, until): (u32, u32), look: Look, due: &mut Vec<Due>) -> u32 {
+    fn due(
+        &mut self,
+        (from, until): (u32, u32),
+        (look, catalogues): (Look, Catalogues<'_>),
+        (due, budget): (&mut Vec<Due>, &mut Option<usize>),
+    ) -> u32 {
         let Look { now, max, with_folding, machine } = look;
         let is_listed = |time: Timestamp| time <= now || with_folding && time == FOLDING;
         let (data, known) = (&self.data, &mut self.due);
@@ -143,22 +188,35 @@ impl LiveSlot {
                 return root;
             }
             // A command that changed nothing left it plain.
-            let Some(row) = data.roots[root].exception() else {
+            let customer = &data.roots[root];
+            if customer.plain().is_some() {
                 *time = NEVER;
                 continue;
-            };
+            }
+            match (customer.summary(), &mut *budget) {
+                (Some(_), Some(0)) => continue,
+                (Some(_), Some(left)) => *left -= 1,
+                _ => {}
+            }
+            // A customer whose time has come is about to change. Others are only checked, as all are after a restart.
+            let row = &*if *time == NOW { customer.peek() } else { customer.row() };
             let has_threshold =
                 row.hierarchy.interim.spend.is_some() || row.contracts.iter().any(|own| own.automatic.top_ups);
             match has_threshold && !row.cycles.has_ended() {
-                true => known.with_threshold.insert(root),
+                true => known.with_threshold.insert(root, 0),
                 false => known.with_threshold.remove(&root),
             };
-            let Some((cycle, step)) = row.due(now) else {
-                *time = row.next_due(now);
+            let is_billing = row.cycles.closing().is_some() || row.cycles.run.is_some();
+            let (plan, next_purchase) = if is_billing { (row.plan(now), NEVER) } else { catalogues.plan_of(row, now) };
+            let Some((cycle, step)) = row.due(plan, now) else {
+                *time = row.next_due(now).min(if row.cycles.has_ended() { NEVER } else { next_purchase });
                 continue;
             };
-            let step =
-                if step == DueStep::Cut && data.can_compact(row, cycle, machine) { DueStep::Compact } else { step };
+            let step = if step == DueStep::Cut && data.can_compact(customer, cycle, machine) {
+                DueStep::Compact
+            } else {
+                step
+            };
             if matches!(step, DueStep::Bill { .. }) {
                 (*time, known.has_folds) = (FOLDING, true);
             }
@@ -192,6 +250,11 @@ impl State {
         }
     }
 
+    /// Has the next check look at all customers again, because a new catalogue version can move their purchases.
+    pub(in crate::machine) fn reschedule(&mut self) {
+        self.slots.iter_mut().flatten().for_each(|live| live.due.all_changed());
+    }
+
     fn list_due(&mut self, look: Look) -> Vec<Due> {
         let mut due = Vec::new();
         let (first, begin) = self.due_from;
@@ -204,7 +267,11 @@ impl State {
             if !has_any || self.migrations.leaving.contains_key(&slot) {
                 continue;
             }
-            let end = live.due(part, look, &mut due);
+            let end = live.due(
+                part,
+                (look, Catalogues(&self.catalogues, &self.compiled)),
+                (&mut due, &mut self.packing.budget),
+            );
             if due.len() >= look.max {
                 self.due_from = (slot, end);
                 break;
@@ -222,18 +289,30 @@ impl State {
     /// The same, together with the customers whose prepayments may be low.
     pub fn spend_checks(&mut self, now: Timestamp) -> SpendChecks {
         let mut checks = SpendChecks::default();
-        for live in self.slots.iter_mut().flatten() {
+        // A limited check takes the slots that have waited longest.
+        let mut slots =
+            Vec::from_iter(self.slots.iter_mut().flatten().filter(|live| !live.due.with_threshold.is_empty()));
+        slots.sort_by_key(|live| live.due.thresholds_at);
+        for live in slots {
             let (data, known) = (&live.data, &mut live.due);
             // A clock that was set back must not put the next look off for long.
             let is_soon = (known.thresholds_at.0..known.thresholds_at.0.saturating_add(MINUTE)).contains(&now.0);
-            let is_due = known.is_written && !known.with_threshold.is_empty() && !is_soon;
+            let has_room = self.packing.budget.is_none_or(|max| checks.top_ups.len() + checks.thresholds.len() < max);
+            let is_due = known.is_written && !is_soon && has_room;
             if !is_due || self.migrations.leaving.contains_key(&data.slot.0) {
                 continue;
             }
             (known.thresholds_at, known.is_written) = (now, false);
-            let rows = known.with_threshold.iter().map(|root| data.roots.row(*root));
-            checks.thresholds.extend(rows.clone().filter_map(|row| row.threshold(data.slot, now)));
-            checks.top_ups.extend(rows.filter_map(|row| row.top_up_check(now)));
+            for (root, checked) in &mut known.with_threshold {
+                let (customer, activity) = (&data.roots[*root], data.activity(*root, now));
+                if customer.own_hierarchy().is_some_and(|hierarchy| hierarchy.interim.spend.is_some()) {
+                    let catalogues = Catalogues(&self.catalogues, &self.compiled);
+                    checks.thresholds.extend(customer.peek().threshold(data.slot, catalogues, now));
+                }
+                if std::mem::replace(checked, activity) != activity {
+                    checks.top_ups.extend(customer.peek().top_up_check(now));
+                }
+            }
         }
         checks
     }

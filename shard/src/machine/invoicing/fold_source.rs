@@ -10,10 +10,13 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::cycle::{BillHash, post};
+use crate::billing::invoicing::difference::after;
 use crate::billing::invoicing::kind::{Cause, Kind, Void};
 use crate::billing::invoicing::run_documents::RatingRun;
+use crate::billing::invoicing::top_up::top_up_invoices;
 use crate::billing::invoicing::void::credit_note;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
@@ -138,7 +141,9 @@ impl FoldSource {
         voided: &[BillBody],
     ) -> Result<RunDocuments, String> {
         let mut documents = RunDocuments::default();
-        if cause.is_none_or(Cause::rates_cycle) {
+        if cause == Some(&Cause::TopUp) {
+            documents.bodies = self.top_up_invoices(earlier).map_err(|error| error.to_string())?;
+        } else if cause.is_none_or(Cause::rates_cycle) {
             let void = if let Some(Cause::Void(void)) = cause { Some((void, voided)) } else { None };
             documents = self.rate(earlier, void).map_err(|error| error.to_string())?;
         }
@@ -154,6 +159,14 @@ impl FoldSource {
             _ => {}
         }
         Ok(documents)
+    }
+
+    /// The invoices of the top-ups that the `earlier` documents have not charged.
+    #[doc(hidden)]
+    pub fn top_up_invoices(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+        let bills = earlier.iter().filter(|bill| bill.refund.is_none());
+        let hashes = Vec::from_iter(bills.map(|bill| (&bill.payer, body_hash(&encode(bill)))));
+        top_up_invoices(&after(self.input(), earlier), &hashes)
     }
 
     fn rate(&self, earlier: &[BillBody], void: Option<(&Void, &[BillBody])>) -> Result<RunDocuments, FoldError> {

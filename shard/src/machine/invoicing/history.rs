@@ -23,12 +23,13 @@ use crate::books::storage::payer_table::PayerKey;
 use crate::machine::command::{Done, Effect, StoredCycle};
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
+use crate::machine::encoding::snapshot_root::{contract_from_wire, contract_to_wire};
 use crate::machine::encoding::wire_pages;
 use crate::machine::encoding::wire_state;
 use crate::machine::plain::plain_page::{PlainRow, unreadable};
 use crate::machine::plain::plain_root::PLAIN_RECORD;
 use crate::machine::query::View;
-use crate::machine::state::{Blobs, LiveSlot, RootRow, SlotData, State};
+use crate::machine::state::{Blobs, ContractVersion, LiveSlot, RootRow, SlotData, State};
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
 pub(in crate::machine) const PAGE_BYTES: usize = 256 << 10;
@@ -147,6 +148,12 @@ pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
     cycles_from_wire(&wire_state::Cycles::decode(bytes).map_err(unreadable)?).map_err(unreadable)
 }
 
+/// The contract versions that were archived with a record.
+pub(in crate::machine) fn read_amendments(record: &[u8]) -> Result<Vec<ContractVersion>, Refusal> {
+    let contracts = wire_pages::RecordContracts::decode(record).map_err(unreadable)?.contracts;
+    contracts.iter().map(|contract| contract_from_wire(contract).map_err(unreadable)).collect()
+}
+
 /// Makes a page the slot's newest of a cycle, and answers its hash.
 pub(in crate::machine) fn add_page(
     data: &mut SlotData,
@@ -193,9 +200,11 @@ pub(in crate::machine) fn store_records(
         // All late usage of the cycle is billed by now, so it leaves too.
         let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
         let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
+        let contracts = live.row_mut(number).take_amendments_of(cycle).iter().map(contract_to_wire).collect();
         Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
             record.cut[0].late_archives.extend(late);
-            let record = cycles_to_wire(&record).encode_to_vec();
+            let mut record = cycles_to_wire(&record).encode_to_vec();
+            record.extend(wire_pages::RecordContracts { contracts }.encode_to_vec());
             let hash = *blake3::hash(&record).as_bytes();
             bytes += record.len();
             records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
@@ -218,10 +227,12 @@ impl State {
     ) -> Result<Done, Refusal> {
         self.check_owned(slot)?;
         let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
-        let is_storable = |row: &RootRow| {
-            row.halted.is_none() && row.cycles.oldest_in_memory() == cycle && row.cycles.storable().is_some()
+        let is_storable = |root: &Root| {
+            root.summary().is_some_and(|summary| summary.is_storable)
+                || root.unpacked().is_some_and(|row| row.halted.is_none() && row.cycles.storable().is_some())
         };
-        let storable = live.data.roots.exceptions().filter(|(_, row)| is_storable(row));
+        let storable =
+            live.data.roots.not_plain().filter(|(_, root)| root.oldest_in_memory() == cycle && is_storable(root));
         let storable: Vec<u32> = storable.map(|(number, _)| number).collect();
         if storable.is_empty() {
             return Ok(Done::Unchanged);
@@ -242,23 +253,23 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
         let (live, number) = self.root_mut(root)?;
-        let cycles = &mut live.row_mut(number).cycles;
-        if !cycles.is_stored(cycle) {
+        let row = live.row_mut(number);
+        if !row.cycles.is_stored(cycle) {
             return Ok(Done::Unchanged);
         }
-        recall(cycles, &stored.record)?;
-        let cycle = cycles.oldest_in_memory();
+        recall(row, &stored.record)?;
+        let cycle = row.cycles.oldest_in_memory();
         stored.contents.iter().for_each(|bytes| _ = emit(live.data.slot, cycle, bytes.clone(), effects));
         Ok(Done::Changed)
     }
 }
 
 /// Takes no record but the one that the cycles name.
-fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
+fn recall(row: &mut RootRow, bytes: &[u8]) -> Result<(), Refusal> {
     let conflict = || {
         Refusal::new(Reason::VersionConflict, "another cycle was archived while this cycle was being loaded; try again")
     };
-    let carried = cycles.carried.as_ref().ok_or_else(conflict)?;
+    let carried = row.cycles.carried.as_ref().ok_or_else(conflict)?;
     let record = read_record(bytes);
     // A row with a correction is named by that bill, since the machine never had the record.
     let correction = record.as_ref().ok().and_then(|own| Some(own.off_cycle.last()?.bills.last()?.hash));
@@ -272,7 +283,8 @@ fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
     if !is_newest || record.open != carried.until {
         return Err(conflict());
     }
-    Arc::make_mut(cycles).recall(record);
+    row.restore_amendments(read_amendments(bytes)?);
+    Arc::make_mut(&mut row.cycles).recall(record);
     Ok(())
 }
 
@@ -321,7 +333,7 @@ impl View {
     /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.
     pub fn recall(&mut self, root: &AccountId, stored: &StoredCycle) -> Result<(), Refusal> {
         let mut row = self.root_row(root)?.into_owned();
-        recall(&mut row.cycles, &stored.record)?;
+        recall(&mut row, &stored.record)?;
         self.recalled = Some(Root::Exception(Arc::new(row)));
         self.recalled_contents.extend(stored.contents_by_hash());
         Ok(())

@@ -9,7 +9,8 @@ pub mod fold_source;
 pub mod history;
 pub(super) mod known_dimensions;
 mod later_draws;
-mod run_inputs;
+mod purchase_days;
+pub(super) mod run_inputs;
 pub(super) mod timetable;
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::pricing::order::bits_of;
 
 /// The parts of a shard that a run depends on besides its customer.
 #[derive(Clone, Copy)]
-pub(super) struct RunContext<'a> {
+pub(in crate::machine) struct RunContext<'a> {
     pub catalogues: &'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
     pub blobs: &'a dyn Blobs,
     pub machine: u32,

@@ -1,6 +1,6 @@
 //! When the hierarchies of a slot have to be looked at again. What is due for them is decided in [`super::due`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::machine::customers::roots::Roots;
 
@@ -22,8 +22,9 @@ pub(in crate::machine) struct Timetable {
     pub earliest: Timestamp,
     /// Whether any of them may be [`FOLDING`].
     pub has_folds: bool,
-    /// Numbers of the hierarchies that have interim bills at an amount of spend, or automatic top-ups.
-    pub with_threshold: BTreeSet<u32>,
+    /// Numbers of the hierarchies that have interim bills at an amount of spend, or automatic top-ups. Each has a hash
+    /// of its activity at the last check of its balance.
+    pub with_threshold: BTreeMap<u32, u64>,
     /// When these were last handed out, and whether the slot was written to since.
     pub thresholds_at: Timestamp,
     pub is_written: bool,
@@ -33,13 +34,18 @@ impl Timetable {
     /// For hierarchies of which nothing is known yet.
     pub fn new(roots: &Roots) -> Timetable {
         Timetable {
-            times: roots.exceptions().map(|(number, _)| (number, NOW)).collect(),
+            times: roots.not_plain().map(|(number, _)| (number, NOW)).collect(),
             earliest: NOW,
             has_folds: false,
-            with_threshold: BTreeSet::new(),
+            with_threshold: BTreeMap::new(),
             thresholds_at: NOW,
             is_written: true,
         }
+    }
+
+    pub fn all_changed(&mut self) {
+        self.times.values_mut().filter(|time| **time < FOLDING).for_each(|time| *time = NOW);
+        self.earliest = NOW;
     }
 
     /// Something may be due for a hierarchy that changed, or is new.

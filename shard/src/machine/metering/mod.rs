@@ -12,6 +12,7 @@ mod id_store;
 pub mod ingest;
 pub(super) mod load;
 mod meter_history;
+pub(super) mod meter_row;
 pub(super) mod proceeds;
 pub mod producers;
 mod read_ahead;

@@ -20,13 +20,13 @@ use crate::pricing::catalogue::Catalogue;
 
 /// A series in one year.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct NumberSeries {
+pub(in crate::machine) struct NumberSeries {
     pub pattern: String,
     year: i16,
 }
 
 /// A bill that needs a number.
-pub(super) struct NumberNeed {
+pub(in crate::machine) struct NumberNeed {
     /// In the list of agreed bills.
     pub position: usize,
     pub cycle: CycleId,
@@ -53,7 +53,12 @@ pub(in crate::machine) struct NumberRules<'a> {
 impl<'a> NumberRules<'a> {
     /// The needs of one customer's close or bill run. There are none if it is no longer in progress, and shadow
     /// bills have none.
-    pub(super) fn needs_of_root(&self, data: &SlotData, root: &Root, billed: &BilledRoot) -> Vec<NumberNeed> {
+    pub(in crate::machine) fn needs_of_root(
+        &self,
+        data: &SlotData,
+        root: &Root,
+        billed: &BilledRoot,
+    ) -> Vec<NumberNeed> {
         let started = root.exception().map(|row| &row.cycles).and_then(|cycles| match billed.run {
             Some(index) => cycles.run.as_ref().filter(|run| run.index == index).map(|run| (run.at, &run.inputs)),
             None => cycles

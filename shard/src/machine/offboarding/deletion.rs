@@ -26,7 +26,7 @@ pub(super) fn delete(live: &mut LiveSlot, number: u32) -> Result<Done, Refusal> 
     let reusable_from = row.cycles.carried.as_ref().map_or(CycleId::FIRST, |carried| carried.until);
     (row.hierarchy, row.cycles) = (Arc::new(row.hierarchy.tombstone()), Arc::new(Cycles::new(reusable_from)));
     (row.document, row.contracts, row.jobs) = (NO_DOCUMENT, Arc::default(), Arc::default());
-    row.residence = Default::default();
+    (row.residence, row.past_grants) = Default::default();
     live.data.roots.unlist(number);
     live.due.times.remove(&number);
     live.due.with_threshold.remove(&number);
@@ -66,7 +66,7 @@ impl SlotData {
         if self.roots.number_of(name).is_some() {
             return BTreeSet::new();
         }
-        let tombstones = self.roots.stored_rows().filter(|row| row.hierarchy.root == *name);
+        let tombstones = self.roots.tombstones().filter(|row| row.hierarchy.root == *name);
         let members = tombstones.flat_map(|row| self.series.members_from(row.newest));
         members.map(|member| &self.series.members[member as usize].account).collect()
     }

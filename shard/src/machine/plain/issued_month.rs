@@ -28,8 +28,8 @@ use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage, PlainPage
 use crate::machine::invoicing::archive::read_series;
 use crate::machine::invoicing::contents::{ContentId, PageReader};
 use crate::machine::invoicing::fold_source::FoldCounter;
-use crate::machine::invoicing::history::read_record;
-use crate::machine::state::{Blobs, SlotData};
+use crate::machine::invoicing::history::{read_amendments, read_record};
+use crate::machine::state::{Blobs, ContractVersion, SlotData};
 use crate::pricing::catalogue::Catalogue;
 
 /// Profiles that a reader keeps compiled.
@@ -110,7 +110,7 @@ impl<'a> IssuedMonth<'a> {
         match root {
             _ if cycle < root.first() => return Some(Vec::new()),
             Root::Plain(plain) if cycle >= plain.until => return Some(Vec::new()),
-            Root::Exception(row) if !row.cycles.is_stored(cycle) => return Some(listed(&row.cycles, cycle)),
+            _ if cycle >= root.oldest_in_memory() => return Some(listed(&root.peek().cycles, cycle)),
             _ => (),
         }
         let (place, correction) = match *self.customers.get(root.name().as_str())? {
@@ -142,6 +142,16 @@ impl<'a> IssuedMonth<'a> {
             });
         }
         Some(bills)
+    }
+
+    /// A customer's contract versions, including those that were archived with this cycle.
+    #[doc(hidden)]
+    pub fn contracts(&self, root: &Root) -> Option<Vec<ContractVersion>> {
+        let mut contracts = root.row().contracts.to_vec();
+        if let Some(StoredMonth::Record(record)) = self.customers.get(root.name().as_str()) {
+            contracts.splice(..0, read_amendments(record).ok()?);
+        }
+        Some(contracts)
     }
 
     /// No bill is computed for it.

@@ -10,6 +10,7 @@ use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::CarryForward;
+use crate::contract::past_grants::PastGrants;
 use crate::machine::customers::root_row::ContractVersion;
 use crate::machine::encoding::wire_carried::{self, carried_from_wire, carried_to_wire};
 
@@ -38,6 +39,8 @@ pub struct OwnDocuments {
     pub jobs: Arc<VecDeque<[u8; 16]>>,
     /// The versions after the standard contract, or all if the profile has none.
     pub contracts: Vec<ContractVersion>,
+    #[doc(hidden)]
+    pub past_grants: PastGrants,
 }
 
 /// Leaves out the cycle and the usual record hash, so that most customers have no bytes at all.

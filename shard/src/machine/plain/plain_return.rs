@@ -17,6 +17,7 @@ use crate::billing::invoicing::history::RECORD_BYTES_MAX;
 use crate::contract::standard::StandardContract;
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::root_row::{AutomaticBills, NO_DOCUMENT};
+use crate::machine::customers::roots::Root;
 use crate::machine::invoicing::history::store_records;
 use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, RootRow, SlotData, State};
@@ -36,6 +37,11 @@ impl RootRow {
             || self.document == NO_DOCUMENT && self.jobs.is_empty()
     }
 
+    /// The conditions that depend on neither its series nor the directory.
+    pub(in crate::machine) fn may_become_plain(&self) -> bool {
+        self.was_imported() && self.has_plain_terms() && self.is_settled()
+    }
+
     /// Whether a bulk close can bill its terms.
     fn has_plain_terms(&self) -> bool {
         let Hierarchy { root, calendar, interim, .. } = &*self.hierarchy;
@@ -44,7 +50,6 @@ impl RootRow {
             && interim.is_none()
             && self.hierarchy.ends_on.is_none()
             && self.hierarchy.accounts().len() <= ACCOUNTS_MAX
-            && self.series <= PLAIN_SERIES_MAX
             && self.contracts.iter().all(|own| own.automatic == AutomaticBills::default())
     }
 
@@ -96,7 +101,9 @@ impl RootRow {
         let has_documents = hierarchy.is_some() || document != NO_DOCUMENT || !jobs.is_empty() || !contracts.is_empty();
         plain.change_extras(|extras| {
             extras.carried = self.cycles.carried.as_deref().map(pack_carried).unwrap_or_default();
-            extras.documents = has_documents.then(|| Arc::new(OwnDocuments { hierarchy, document, jobs, contracts }));
+            extras.documents = has_documents.then(|| {
+                Arc::new(OwnDocuments { hierarchy, document, jobs, contracts, past_grants: self.past_grants.clone() })
+            });
         });
         plain
     }
@@ -104,13 +111,13 @@ impl RootRow {
 
 impl SlotData {
     /// Whether an exception becomes plain again before a cycle is cut for it.
-    pub(in crate::machine) fn can_compact(&self, row: &RootRow, cycle: CycleId, machine: u32) -> bool {
-        let root = &row.hierarchy.root;
+    pub(in crate::machine) fn can_compact(&self, customer: &Root, cycle: CycleId, machine: u32) -> bool {
+        let root = customer.name();
         machine >= GENERAL_MACHINE
-            && row.cycles.open == cycle
-            && row.was_imported()
-            && row.has_plain_terms()
-            && row.is_settled()
+            && customer.open() == cycle
+            && customer.series() <= PLAIN_SERIES_MAX
+            && (customer.summary().is_some_and(|summary| summary.may_become_plain)
+                || customer.unpacked().is_some_and(RootRow::may_become_plain))
             && matches!(self.directory.memberships(root), [Membership { root: own, period: ALWAYS }] if own == root)
     }
 }
@@ -118,7 +125,13 @@ impl SlotData {
 impl View {
     /// Whether `Command::Compact` for a cycle would make this exception plain again.
     pub fn can_compact(&self, row: &RootRow, cycle: CycleId) -> bool {
-        self.slot_of_root(&row.hierarchy.root).is_ok_and(|data| data.can_compact(row, cycle, self.machine))
+        self.becomes_plain(&Root::Exception(Arc::new(row.clone())), cycle)
+    }
+
+    /// The same for a customer in any form.
+    #[doc(hidden)]
+    pub fn becomes_plain(&self, root: &Root, cycle: CycleId) -> bool {
+        self.slot_of_root(root.name()).is_ok_and(|data| data.can_compact(root, cycle, self.machine))
     }
 }
 
@@ -132,7 +145,7 @@ impl State {
     ) -> Result<Done, Refusal> {
         self.check_owned(slot)?;
         let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
-        let chosen = live.data.roots.exceptions().filter(|(_, row)| live.data.can_compact(row, cycle, self.machine));
+        let chosen = live.data.roots.not_plain().filter(|(_, root)| live.data.can_compact(root, cycle, self.machine));
         let chosen: Vec<u32> = chosen.take(COMPACTED_MAX).map(|(number, _)| number).collect();
         if chosen.is_empty() {
             return Ok(Done::Unchanged);

@@ -230,6 +230,7 @@ impl PlainRoot {
             document: document.into(),
             stages: self.profile.stages,
             automatic: AutomaticBills::default(),
+            is_amendment: false,
         })
     }
 
@@ -253,6 +254,7 @@ impl PlainRoot {
             halted: None,
             plain_until: self.until,
             is_imported: documents.is_some(),
+            past_grants: documents.map(|documents| documents.past_grants.clone()).unwrap_or_default(),
             residence: self.residence,
         }
     }

@@ -26,13 +26,10 @@ use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surro
 use crate::books::storage::payer_table::PayerKey;
 use crate::books::storage::slot_books::{PlainItems, SlotBooks};
 use crate::machine::command::{Done, Effect};
-use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::history::{emit, payments_page};
-use crate::machine::state::{
-    Blobs, CatalogueVersion, ContractVersion, MACHINE_VERSION, RootRow, SlotData, State, governing, unknown_root,
-};
+use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, SlotData, State, governing, unknown_root};
 use crate::pricing::catalogue::Catalogue;
 
 /// Payers of one look, which takes about a millisecond.
@@ -173,7 +170,7 @@ impl Bookkeeper<'_> {
     }
 
     /// Makes a change of a payer that cannot be refused.
-    fn update(&self, data: &mut SlotData, key: &PayerKey, work: impl FnOnce(&mut Session<'_>)) {
+    pub(in crate::machine) fn update(&self, data: &mut SlotData, key: &PayerKey, work: impl FnOnce(&mut Session<'_>)) {
         let catalogue = self.own_catalogue(data, key.0);
         let mut session = self.session(data, key, &catalogue);
         work(&mut session);
@@ -374,7 +371,7 @@ impl Bookkeeper<'_> {
             return Err(Refusal::new(Reason::NotFound, detail));
         }
         if let PayerAction::Buy(own) = action {
-            self.check_purchase(&root.row(), &own.replaces)?;
+            self.check_purchase(&root.row(), own)?;
         }
 
         let catalogue = self.own_catalogue(data, key.0);
@@ -382,20 +379,6 @@ impl Bookkeeper<'_> {
         session.act(action)?;
         *paid = session.take_paid_purchase(root.calendar()).map(|paid| (key.clone(), paid));
         Ok(self.commit(data, key, session.finish()))
-    }
-
-    /// A purchase that is paid first needs the contract that it was priced under, and a real bill to pay.
-    fn check_purchase(&self, row: &RootRow, replaces: &Hash) -> Result<(), Refusal> {
-        if row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) != *replaces {
-            let detail = "the contract has changed since this purchase was priced; send the subscription change again";
-            return Err(Refusal::new(Reason::VersionConflict, detail));
-        }
-        let cycle = row.cycles.open.max(row.hierarchy.calendar.cycle_at(self.now));
-        if row.inputs_at(cycle, (self.catalogues, &|hash| self.blobs.catalogue(hash)), MACHINE_VERSION).is_shadow {
-            let detail = "a customer in shadow is never charged; make the change without waiting for its payment";
-            return Err(Refusal::new(Reason::InvalidValue, detail));
-        }
-        Ok(())
     }
 }
 
@@ -539,7 +522,7 @@ impl State {
         };
 
         let is_bought = paid.is_some() && matches!(command.action, Payer { action: PayerAction::Buy(_), .. });
-        paid.into_iter().for_each(|(key, paid)| self.make_purchase(command, &key, &paid));
+        paid.into_iter().for_each(|(key, paid)| self.make_purchase(command, &key, &paid, effects));
         use SlotAction::{Payer, Replay, Watch};
         if is_changed && matches!(command.action, Payer { .. } | Replay { .. } | Watch { .. }) {
             effects.push(Effect::BooksChanged);
@@ -549,21 +532,6 @@ impl State {
             () if is_changed => Done::Changed,
             () => Done::Unchanged,
         })
-    }
-
-    /// Makes the change that a command has paid for. The contract may be another by now; the money is free then.
-    fn make_purchase(&mut self, command: &BooksCommand, key: &PayerKey, paid: &WaitingPurchase) {
-        let done = self.put_contract(&paid.purchase.contract, "", Some(&paid.purchase.replaces));
-        let is_made = done.is_ok_and(|done| done != Done::Unchanged);
-        let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
-        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
-        let data = &mut self.slots[usize::from(command.slot.0)].as_mut().expect("the command has just changed it").data;
-
-        let (customer, purchase) = (data.roots[key.0].name().clone(), &paid.purchase);
-        data.books_mut().tell(now, Some(&customer), None, if is_made { purchase.event() } else { purchase.dropped() });
-        if !is_made {
-            keeper.update(data, key, |own| own.release_advance(paid));
-        }
     }
 
     /// Tells the feed of a customer's slot, which has just been written to.

@@ -218,7 +218,13 @@ impl View {
     /// The due date that an issued bill prints. `None` if this node lacks its catalogue.
     pub fn due_day(&self, body: &BillBody, issued_at: Timestamp, blobs: &dyn Blobs) -> Option<Day> {
         let (contracts, hash) = (self.contracts(&body.root).ok()?, body.contract.as_ref().map(|own| own.hash));
-        let own = contracts.iter().find(|own| Some(own.hash) == hash).and_then(|own| payment_days_in(own, &body.payer));
+        // An archived amendment has the payment terms of the one that replaced it.
+        let amended = || contracts.iter().rfind(|version| version.is_amendment && version.effective <= body.cycle);
+        let own = contracts
+            .iter()
+            .find(|own| Some(own.hash) == hash)
+            .or_else(amended)
+            .and_then(|own| payment_days_in(own, &body.payer));
         let days = own.or_else(|| Some(blobs.catalogue(&body.catalogue.hash)?.payment_days))?;
         Some(Day::of(self.root(&body.root).ok()?.calendar().local(issued_at)).plus(days as i32))
     }

@@ -86,6 +86,7 @@ fn faults_of_a_slot_move_are_found() {
             part.rows.iter_mut().filter_map(|rows| rows.get_mut(..4)).for_each(|two| two.rotate_left(2));
         }),
         ("what was cut counts again", |part| {
+            part.roots.iter_mut().for_each(|root| drop(root.unpack()));
             for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {
                 cycles.open -= u32::from(!cycles.cut.is_empty());
             }

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use super::test_shard::{TestShard, account, cycle, rows, time};
 use crate::base::hash::Hash;
 use crate::base::money::Money;
+use crate::base::refusal::Reason;
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::body::codec::{body_hash, decode, encode};
 use crate::billing::invoicing::cycle::{BillHash, BillingRun, IssuedBill};
 use crate::billing::invoicing::kind::Cause;
+use crate::contract::changes::request::ChangeRequest;
 use crate::machine::command::{BilledRoot, Command, Done};
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::due::DueStep;
@@ -129,6 +131,31 @@ impl TestBillStore {
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
         assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
         bodies.iter().map(|body| body.payable).collect()
+    }
+
+    /// The command for a change to `acme`, or `None` if it was already made.
+    pub fn propose(&mut self, request: ChangeRequest) -> Result<Option<Command>, Reason> {
+        let (view, root) = (self.shard.state.view_of(slot_of("acme")), account("acme"));
+        let cycles = view.cycles(&root).unwrap();
+        let open = cycles.counting(self.shard.stamp).flat_map(|cycle| cycles.balance_documents(cycle));
+        let documents = Vec::from_iter(open.map(|(_, bill)| self.bodies[&bill.body_hash].clone()));
+        let proposal = view.propose(&root, (request, &documents), self.shard.stamp.cycle(), &self.shard.blobs);
+        proposal.map(|proposal| proposal.command()).map_err(|refusal| refusal.reason)
+    }
+
+    pub fn change(&mut self, request: ChangeRequest) -> Result<Done, Reason> {
+        let Some(command) = self.propose(request)? else { return Ok(Done::Unchanged) };
+        self.execute(command).map(|(done, _)| done)
+    }
+
+    /// Also returns the amount of the invoice, if the command has issued one.
+    pub fn execute(&mut self, command: Command) -> Result<(Done, Option<Money>), Reason> {
+        let done = self.shard.command(command)?;
+        let cycles = self.shard.state.view_of(slot_of("acme")).cycles(&account("acme")).unwrap();
+        let issued = cycles.off_cycle.last().filter(|issued| issued.run.index == self.shard.state.index());
+        let invoice = issued.map(|issued| issued.bills[0].body_hash);
+        self.bodies.extend(invoice.map(|hash| (hash, decode(self.shard.content(&hash)).unwrap())));
+        Ok((done, invoice.map(|hash| self.bodies[&hash].payable)))
     }
 
     pub fn start_run(&mut self, name: &str) -> Vec<Money> {

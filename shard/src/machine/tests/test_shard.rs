@@ -230,6 +230,10 @@ impl TestShard {
     pub fn apply(&mut self, entry: Vec<u8>) -> Outcome {
         self.index += 1;
         let applied = self.state.apply(self.index, &entry, &self.blobs).unwrap();
+        // Commands meet customers in both forms.
+        if !self.index.is_multiple_of(3) {
+            self.state.pack_all_customers();
+        }
         self.log.push(entry);
         self.effects.extend(applied.effects);
         decode_outcome(&applied.outcome).unwrap()

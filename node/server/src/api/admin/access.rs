@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::access::Access;
 use reckoner_sdk::proto::{
-    AuditReply, CreateLinkRequest, CreateTokenRequest, Grant, Link, ListAccountsRequest, ListTokensRequest, NewToken,
-    ReadAuditRequest, RevokeLinksRequest, RevokeTokenRequest, Role, RotateTokenRequest, Token, TokensReply,
-    WhoAmIReply, WhoAmIRequest,
+    AuditReply, CreateLinkRequest, CreateTokenRequest, CustomerAuditReply, Grant, Link, ListAccountsRequest,
+    ListTokensRequest, NewToken, ReadAuditRequest, ReadCustomerAuditRequest, RevokeLinksRequest, RevokeTokenRequest,
+    Role, RotateTokenRequest, Token, TokensReply, WhoAmIReply, WhoAmIRequest,
 };
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_sdk::trust::token::TokenText;
@@ -238,6 +238,13 @@ impl Access for AccessService {
 
     async fn list_tokens(&self, request: Request<ListTokensRequest>) -> Result<Response<TokensReply>, Status> {
         Ok(Response::new(TokensReply { tokens: self.visible(&caller::split(request)?.0).await? }))
+    }
+
+    async fn read_customer_audit(
+        &self,
+        request: Request<ReadCustomerAuditRequest>,
+    ) -> Result<Response<CustomerAuditReply>, Status> {
+        Ok(Response::new(super::customer_audit::list(&self.0, request.into_inner()).await?))
     }
 
     async fn read_audit(&self, request: Request<ReadAuditRequest>) -> Result<Response<AuditReply>, Status> {

@@ -3,6 +3,7 @@
 pub(super) mod access;
 pub mod backup;
 pub mod cluster;
+mod customer_audit;
 pub mod health;
 mod holds;
 pub mod internal;

@@ -85,12 +85,9 @@ impl Survey {
     fn add(&mut self, view: &View, data: &SlotData, now: Timestamp, catalogues: &Catalogues) {
         let cohorts =
             data.roots.cohorts().map(|(own, size)| (own.until, own.until.end(), own.cut.is_some(), own.grace, size));
-        let active =
-            data.roots.exceptions().filter(|(_, row)| !row.cycles.has_ended() || row.cycles.closing().is_some());
-        let exceptions = active.map(|(_, row)| {
-            let closing = row.cycles.closing();
-            let cycle = closing.unwrap_or(row.cycles.open);
-            (cycle, row.cycles.end(cycle), closing.is_some(), row.hierarchy.grace, 1)
+        let active = data.roots.not_plain().map(|(_, root)| (root, root.closing().unwrap_or(root.open())));
+        let exceptions = active.filter(|(root, cycle)| !root.is_after_end(*cycle)).map(|(root, cycle)| {
+            (cycle, root.calendar().instants(cycle).until, root.closing().is_some(), root.hierarchy().grace, 1)
         });
         let mut oldest = CycleId::LAST;
         for (cycle, end, is_closing, grace, customers) in cohorts.chain(exceptions) {

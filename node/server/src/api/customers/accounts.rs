@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::{
-    Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, ListAccountsReply,
-    ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved, ShowAccountReply,
-    ShowAccountRequest, Version, YearTerms,
+    Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, DocumentsRequestV2,
+    ListAccountsReply, ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved,
+    ShowAccountReply, ShowAccountRequest, Version, YearTerms,
 };
 use reckoner_shard::account::directory::Membership as DirectoryEntry;
 use reckoner_shard::account::tree::{self, Hierarchy as Tree};
@@ -183,6 +183,10 @@ impl AccountReader<'_> {
     }
 
     pub async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
+        self.documents_v2(request.into()).await
+    }
+
+    pub(crate) async fn documents_v2(&self, request: DocumentsRequestV2) -> Result<DocumentsReply, ApiError> {
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, mut read) = wire::read_of(self.0, &root, request.freshness).await?;
@@ -190,6 +194,9 @@ impl AccountReader<'_> {
             // Balances are told as they were then, so earlier cycles matter where they posted since.
             let needs_more = |carried: &CarryForward| carried.until > cycle || carried.posted_at >= Some(cycle.start());
             read.view = history::recalled(self.0, &read.view, &root, needs_more).await?;
+        } else if let Some(first) = read.view.root(&root)?.row().first_archived_amendment().filter(|_| !request.recent)
+        {
+            read.view = history::recalled(self.0, &read.view, &root, |carried| carried.until > first).await?;
         }
 
         let tree = read.view.hierarchy(&root)?;

@@ -1,40 +1,37 @@
 //! The amendments service: credits, coupons, top-ups and new accounts.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use reckoner_sdk::proto::rpc::amendments::Amendments;
 use reckoner_sdk::proto::{
-    AddAccountReply, AddAccountRequest, GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest,
-    StopAutoTopUpRequest, TopUpRequest,
+    AddAccountReply, AddAccountRequest, EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply,
+    SetAutoTopUpRequestV2, StopAutoTopUpRequest, TopUpRequestV2,
 };
-use reckoner_shard::base::id::{AccountId, ClauseId};
+use reckoner_shard::base::formats::THIRD_MACHINE;
+use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::payer::Purchase;
+use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::document_clause::CreditStage;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::contract::grants::AutoTopUpDocument;
 use reckoner_shard::contract::terms::Mechanism;
 use reckoner_shard::machine::command::{Command, Done};
-use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
-use tokio::time::{Instant, sleep};
+use reckoner_shard::machine::proposal::Proposal;
 use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
 use crate::api::wire;
+use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
-use crate::replica::billing;
+use crate::routing::books;
 use crate::routing::context::Context;
-use crate::routing::shard_client;
 
 /// Every later contract version repeats a grant's text.
 const TEXT_CHARS_MAX: usize = 200;
-const BILL_PATIENCE: Duration = Duration::from_secs(10);
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The service of small changes to one customer.
 pub struct AmendmentsService(pub Arc<Context>);
@@ -71,16 +68,33 @@ impl Amendments for AmendmentsService {
         self.grant(&caller, &own.customer, GrantRequest::Clause(grant)).await
     }
 
-    async fn top_up(&self, request: Request<TopUpRequest>) -> Result<Response<GrantReply>, Status> {
-        let (caller, own) = caller::split(request)?;
-        let (id, prepayment, amount) = (id_in(own.id)?, optional(own.prepayment), positive("amount", &own.amount)?);
-        self.grant(&caller, &own.customer, GrantRequest::TopUp { id, prepayment, amount, is_automatic: false }).await
+    async fn end_grant(&self, request: Request<EndGrantRequest>) -> Result<Response<GrantReply>, Status> {
+        let (caller, EndGrantRequest { customer, id, until }) = caller::split(request)?;
+        let request = ChangeRequest::EndGrant { id: id_in(id)?, until: wire::cycle_in(&until)? };
+        self.change(&caller, &customer, (request, false)).await
     }
 
-    async fn set_auto_top_up(&self, request: Request<SetAutoTopUpRequest>) -> Result<Response<GrantReply>, Status> {
+    async fn top_up_v2(&self, request: Request<TopUpRequestV2>) -> Result<Response<GrantReply>, Status> {
+        let (caller, own) = caller::split(request)?;
+        let (id, prepayment, amount) = (id_in(own.id)?, optional(own.prepayment), positive("amount", &own.amount)?);
+        let request = ChangeRequest::Grant(GrantRequest::TopUp { id, prepayment, amount, is_automatic: false });
+        self.check_after_payment(&caller, own.after_payment).await?;
+        self.change(&caller, &own.customer, (request, own.after_payment)).await
+    }
+
+    async fn set_auto_top_up_v2(
+        &self,
+        request: Request<SetAutoTopUpRequestV2>,
+    ) -> Result<Response<GrantReply>, Status> {
         let (caller, own) = caller::split(request)?;
         let (below, amount) = (positive("below", &own.below)?, positive("amount", &own.amount)?);
-        let rule = Some(AutoTopUpDocument { below: below.to_string(), amount: amount.to_string(), limit: own.limit });
+        let rule = Some(AutoTopUpDocument {
+            below: below.to_string(),
+            amount: amount.to_string(),
+            limit: own.limit,
+            after_payment: own.after_payment,
+        });
+        self.check_after_payment(&caller, own.after_payment).await?;
         self.grant(&caller, &own.customer, GrantRequest::AutoTopUp { prepayment: optional(own.prepayment), rule }).await
     }
 
@@ -108,68 +122,90 @@ impl AmendmentsService {
     }
 
     async fn grant(&self, caller: &Caller, root: &str, request: GrantRequest) -> Result<Response<GrantReply>, Status> {
+        self.change(caller, root, (ChangeRequest::Grant(request), false)).await
+    }
+
+    /// The error must not send the request to another node, because an older one would ignore the field.
+    async fn check_after_payment(&self, caller: &Caller, is_set: bool) -> Result<(), ApiError> {
+        if is_set && !cluster_supports(&self.0, THIRD_MACHINE).await {
+            return Err(ApiError::invalid(
+                "`after_payment` needs every node to run this release; finish the upgrade first",
+            ));
+        }
+        if is_set { amendment::check_may_charge(caller) } else { Ok(()) }
+    }
+
+    async fn change(
+        &self,
+        caller: &Caller,
+        root: &str,
+        (request, after_payment): (ChangeRequest, bool),
+    ) -> Result<Response<GrantReply>, Status> {
         amendment::check_may_amend(caller)?;
-        let (context, root) = (&self.0, wire::account_in(root)?);
-        let (reply, done) =
-            amendment::commit(context, &root, || prepare(context, root.clone(), request.clone())).await?;
-        let verdict = if done == Done::Unchanged { "same" } else { "changed" };
+        let (context, root) = (&self.0, &wire::account_in(root)?);
+        let attempt = || prepare(context, root, request.clone(), after_payment);
+        let ((reply, is_purchase), done) = amendment::commit(context, (caller, root), attempt).await?;
+        let verdict = match done {
+            _ if is_purchase && done != Done::Bought => "waiting",
+            Done::Unchanged => "same",
+            _ => "changed",
+        };
         Ok(Response::new(GrantReply { verdict: verdict.to_owned(), ..reply }))
     }
 }
 
-/// The reply without its verdict, and the command unless the request was already carried out.
+/// The reply without its verdict, whether a card is charged first, and the command unless there is nothing to do.
 async fn prepare(
     context: &Arc<Context>,
-    root: AccountId,
-    request: GrantRequest,
-) -> Result<(GrantReply, Option<Command>), ApiError> {
-    let (view, documents) = match request.needs_invoices() {
-        true => after_pending_bills(context, &root).await?,
-        false => (wire::read_of(context, &root, None).await?.1.view, Vec::new()),
+    root: &AccountId,
+    request: ChangeRequest,
+    after_payment: bool,
+) -> Result<((GrantReply, bool), Option<Command>), ApiError> {
+    let comes_first = |other: &Purchase| match &request {
+        ChangeRequest::Grant(GrantRequest::TopUp { id, .. }) => {
+            *other.action != *Purchase::TOP_UP || after_payment && *other.id != **id
+        }
+        _ => false,
     };
-    let hierarchy = view.hierarchy(&root)?;
-    let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
-    let (current, blobs) = (hierarchy.calendar.cycle_at(caller::now(context)), context.catalogues.clone());
-    let read = view.clone();
-    let (amendment, clause) =
-        texts::on_worker(context, move || read.grant_after(&root, (&request, &documents), current, blobs.as_ref()))
-            .await?;
-
-    let amount = match &clause.mechanism {
-        Mechanism::Credit(own) => Some(own.amount),
-        Mechanism::FixedDiscount(own) => Some(own.amount),
-        Mechanism::Prepayment(own) => Some(own.amount),
-        _ => None,
-    };
-    let reply = GrantReply {
-        verdict: String::new(),
-        clause: clause.id.to_string(),
-        effective: clause.effective.to_string(),
-        until: clause.until.map(|until| until.to_string()).unwrap_or_default(),
-        amount: amount.map(|amount| amount.digits(currency)),
-        warnings: amendment.warnings.iter().map(ToString::to_string).collect(),
-    };
-    Ok((reply, amendment.effective.map(|_| view.grant_command(amendment)).transpose()?))
+    let (mut view, mut documents) = (amendment::after_pending_payments(context, root, comes_first).await?, Vec::new());
+    if matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices()) {
+        (view, documents) = amendment::after_pending_bills(context, root, view).await?;
+    }
+    let hierarchy = view.hierarchy(root)?;
+    let catalogue = amendment::newest_catalogue(context, &view, &hierarchy).await?;
+    let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
+    let (currency, size) = (catalogue.currency, catalogue.skus().len() + view.change_size(root) + lines);
+    let (current, node) = (hierarchy.calendar.cycle_at(caller::now(context)), context.clone());
+    texts::by_size(context, size, move || {
+        let (root, blobs) = (&hierarchy.root, node.catalogues.as_ref());
+        let proposal = view.propose(root, (request, &documents), current, blobs)?;
+        let reply = reply_of(&proposal, currency);
+        if !after_payment || proposal.effective().is_none() {
+            return Ok(((reply, false), proposal.command()));
+        }
+        let (payer, purchase) = view.top_up_purchase(proposal, &documents, blobs)?;
+        let buy = books::of_payer(root, &payer, PayerAction::Buy(purchase.into()));
+        Ok(((reply, true), Some(books::command(&node, buy))))
+    })
+    .await
 }
 
-/// The customer and the documents of its open cycles. A purchase bill that is ready is issued first, so that the result
-/// of a grant does not depend on how quickly it follows a subscription.
-async fn after_pending_bills(context: &Arc<Context>, root: &AccountId) -> Result<(Arc<View>, Vec<BillBody>), ApiError> {
-    let (deadline, mut has_asked) = (Instant::now() + BILL_PATIENCE, false);
-    while Instant::now() < deadline {
-        let view = wire::read_of(context, root, None).await?.1.view;
-        let cycles = view.cycles(root)?;
-        if !has_asked && cycles.run.is_none() && view.awaits_purchase_bill(root)? {
-            let cycle = cycles.calendar.cycle_at(view.stamp);
-            let run = Command::StartBillingRun { root: root.clone(), cycle, cause: Cause::Purchases };
-            shard_client::execute_in(context, slot_of(root.as_str()), &[run]).await?;
-            has_asked = true;
-        } else if let Some(documents) = billing::open_documents(context, &view, root).await? {
-            return Ok((view, documents));
-        }
-        sleep(LOOK_INTERVAL).await;
+fn reply_of(proposal: &Proposal, currency: Currency) -> GrantReply {
+    let (clause, text) = (proposal.clause(), |cycle: CycleId| cycle.to_string());
+    let amount = clause.and_then(|clause| match &clause.mechanism {
+        Mechanism::Credit(credit) => Some(credit.amount),
+        Mechanism::FixedDiscount(discount) => Some(discount.amount),
+        Mechanism::Prepayment(prepayment) => Some(prepayment.amount),
+        _ => None,
+    });
+    GrantReply {
+        verdict: String::new(),
+        clause: proposal.subject().to_owned(),
+        effective: clause.map(|clause| text(clause.effective)).unwrap_or_default(),
+        until: clause.and_then(|clause| clause.until).map(text).unwrap_or_default(),
+        amount: amount.map(|amount| amount.digits(currency)),
+        warnings: proposal.warnings.iter().map(ToString::to_string).collect(),
     }
-    Err(ApiError::unavailable(format!("a bill of '{root}' is still being computed; try again")))
 }
 
 fn id_in(id: String) -> Result<String, ApiError> {

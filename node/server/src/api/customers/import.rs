@@ -105,7 +105,7 @@ async fn create(
 ) -> Result<(Vec<Verdict>, Vec<String>), ApiError> {
     admit(context, caller, request)?;
     let (mut table, map) = (TermsTable::new(context, &request.contracts).await?, shard_client::map(context)?);
-    let (mut dates, mut warnings) = (DateReader::new(caller::now(context), is_single), Vec::new());
+    let (dates, mut warnings) = (DateReader::new(caller::now(context), is_single), Vec::new());
 
     // Rows are sorted by shard, and each of their terms is checked once.
     let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
@@ -144,7 +144,7 @@ async fn create(
     }
 
     table.enrolments.iter_mut().for_each(|enrolment| enrolment.is_start_implied = is_start_implied);
-    let enrolled = shards.into_iter().map(|(shard, groups)| enrol(context, shard, groups, &table.enrolments));
+    let enrolled = shards.into_iter().map(|(shard, groups)| enrol((context, caller), shard, groups, &table.enrolments));
     for (at, verdict) in try_join_all(enrolled).await?.into_iter().flatten() {
         verdicts[at] = verdict.map_err(|own| Refusal::new(own.reason, caller.hide_others(&own.detail)));
     }
@@ -235,7 +235,7 @@ fn cycles_of(close: &str, grace: &str) -> Result<(Close, Grace), Refusal> {
 
 /// Enrols the customers of one shard; the verdicts of those that were not created.
 async fn enrol(
-    context: &Arc<Context>,
+    (context, caller): (&Arc<Context>, &Caller),
     shard: ShardId,
     groups: Groups,
     enrolments: &[Enrolment],
@@ -247,14 +247,15 @@ async fn enrol(
             let customers = rows.iter().map(|row| (row.name.clone(), row.start.day)).collect();
             let profiles =
                 if has_profiles(rows) { rows.iter().map(|row| row.fields.clone()).collect() } else { Vec::new() };
-            commands.push(Command::Enrol(Enrolment {
+            let command = Command::Enrol(Enrolment {
                 first: *first,
                 customers,
                 profiles,
                 zone: rows[0].start.zone.clone(),
                 dates: if has_dates(rows) { rows.iter().map(|row| row.start.dates).collect() } else { Vec::new() },
                 ..enrolments[*terms].clone()
-            }));
+            });
+            commands.push(caller.audited(&rows[0].name, command));
         }
         for ((_, rows), outcome) in part.iter().zip(shard_client::execute(context, shard, &commands).await?.0) {
             match outcome {

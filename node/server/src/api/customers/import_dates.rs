@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use reckoner_files::zones::calendar_in;
 use reckoner_sdk::proto::CreateCustomerRequestV2;
 use reckoner_shard::base::calendar::Calendar;
@@ -19,6 +20,8 @@ use reckoner_shard::pricing::sign_up::BillingDay;
 /// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
 const AHEAD_MAX_NS: i64 = 366 * DAY;
 
+const CACHED_ZONES_MAX: usize = 4_096;
+
 /// When the customer of one row starts.
 pub(super) struct RowDates {
     pub zone: Calendar,
@@ -34,22 +37,15 @@ pub(super) struct DateReader {
     now: Timestamp,
     /// A single sign-up starts today by default, and can have a warning.
     is_single: bool,
-    /// By name and first cycle.
-    zones: BTreeMap<(String, CycleId), Result<Calendar, String>>,
 }
 
 impl DateReader {
     pub fn new(now: Timestamp, is_single: bool) -> DateReader {
-        DateReader { now, is_single, zones: BTreeMap::new() }
+        DateReader { now, is_single }
     }
 
     /// `since` is the start date of the row, or else that of its import.
-    pub fn read(
-        &mut self,
-        row: &CreateCustomerRequestV2,
-        since: &str,
-        catalogue: &Catalogue,
-    ) -> Result<RowDates, Refusal> {
+    pub fn read(&self, row: &CreateCustomerRequestV2, since: &str, catalogue: &Catalogue) -> Result<RowDates, Refusal> {
         let zone = given(&row.zone).or(catalogue.sign_up.zone.as_deref()).unwrap_or_default();
         let (is_dated, since) = (!since.is_empty(), self.start_date(since, zone)?);
         let trial_until =
@@ -63,11 +59,17 @@ impl DateReader {
                 seats: Quantity::ZERO,
                 trial_until,
                 changes: Vec::new(),
+                restarts: None,
             };
             timeline(&plan, &Span { from: since, to: None }, catalogue, calendar)
         };
 
-        let rule = given(&row.day).or(catalogue.sign_up.day.as_deref()).unwrap_or("1").parse();
+        // Data frames write a column of numbers with gaps as decimals.
+        let rule = given(&row.day)
+            .map(|day| day.strip_suffix(".0").unwrap_or(day))
+            .or(catalogue.sign_up.day.as_deref())
+            .unwrap_or("1")
+            .parse();
         let rule = rule.map_err(|why| invalid(format!("{why}; {}", BillingDay::HELP)))?;
         let billing_day = match rule {
             BillingDay::Fixed(day) => day,
@@ -87,7 +89,7 @@ impl DateReader {
             names_at_once: row.at_once.is_some(),
         };
         Ok(RowDates {
-            zone: self.zone(zone, first)?,
+            zone: zone_from(zone, first)?,
             first,
             day: ((since.0 - calendar.start(first).0) / DAY + 1) as u8,
             dates,
@@ -95,9 +97,9 @@ impl DateReader {
         })
     }
 
-    fn start_date(&mut self, text: &str, zone: &str) -> Result<Timestamp, Refusal> {
+    fn start_date(&self, text: &str, zone: &str) -> Result<Timestamp, Refusal> {
         let since = match text {
-            "" if self.is_single => Timestamp(self.zone(zone, self.now.cycle())?.local(self.now).0 / DAY * DAY),
+            "" if self.is_single => Timestamp(zone_from(zone, self.now.cycle())?.local(self.now).0 / DAY * DAY),
             "" => return Err(invalid("the row has no start date; set `since` in the row or for the whole import")),
             text => date("since", text, "the customer's start date")?,
         };
@@ -108,11 +110,22 @@ impl DateReader {
         }
         Ok(since)
     }
+}
 
-    fn zone(&mut self, name: &str, first: CycleId) -> Result<Calendar, Refusal> {
-        let zone = self.zones.entry((name.to_owned(), first)).or_insert_with(|| calendar_in(name, first));
-        zone.clone().map_err(|why| invalid(format!("{why}; set `zone` to a name such as Europe/Berlin, or to +05:30")))
+/// A time zone with its offsets from a cycle on. Listing those is slow, so they are cached.
+fn zone_from(name: &str, first: CycleId) -> Result<Calendar, Refusal> {
+    static ZONES: Mutex<BTreeMap<(String, CycleId), Calendar>> = Mutex::new(BTreeMap::new());
+    let key = (name.to_owned(), first);
+    if let Some(known) = ZONES.lock().get(&key) {
+        return Ok(known.clone());
     }
+    let zone = calendar_in(name, first)
+        .map_err(|why| invalid(format!("{why}; set `zone` to a name such as Europe/Berlin, or to +05:30")))?;
+    let mut zones = ZONES.lock();
+    if zones.len() >= CACHED_ZONES_MAX {
+        zones.clear();
+    }
+    Ok(zones.entry(key).or_insert(zone).clone())
 }
 
 fn date(field: &str, text: &str, meaning: &str) -> Result<Timestamp, Refusal> {

@@ -79,7 +79,7 @@ impl<'r> TermsTable<'r> {
         let source = |(at, text)| Arc::new(Source { name: format!("contracts[{at}]"), text });
         let sources: Vec<Arc<Source>> = contracts.iter().cloned().enumerate().map(source).collect();
         let read = move || standard::read_all(&sources).map_err(|findings| texts::refusal(&findings));
-        let contracts = texts::on_worker(context, read).await?;
+        let contracts = if contracts.is_empty() { BTreeMap::new() } else { texts::on_worker(context, read).await? };
         let canonical: Vec<Vec<u8>> = contracts.values().map(ContractDocument::canonical).collect();
         newer_fields::check(context, &Vec::from_iter(canonical.iter().map(Vec::as_slice))).await?;
         let (catalogues, positions, enrolments) = Default::default();
@@ -114,8 +114,10 @@ impl<'r> TermsTable<'r> {
         let wave = Some(terms.wave).filter(|name| !name.is_empty()).map(WaveName::new).transpose();
         let wave = wave.map_err(|error| Refusal::new(Reason::InvalidValue, error.to_string()))?;
         let (contract, cycles) = (self.contract_of(terms, &catalogue, first)?, terms.cycles);
+        let items = contract.as_ref().map_or(0, |contract| contract.clauses.len() + contract.subscriptions.len());
+        let size = catalogue.skus().len() + items;
         let check = move || Ok(enrolment_of(&catalogue, contract, &profile, cycles));
-        let position = texts::on_worker(self.context, check).await?.map(|enrolment| {
+        let position = texts::by_size(self.context, size, check).await?.map(|enrolment| {
             self.enrolments.push(Enrolment { wave, ..enrolment });
             self.enrolments.len() - 1
         });

@@ -7,9 +7,10 @@ use reckoner_sdk::proto::{
     self, CreateCustomerRequestV2, ImportCustomersRequestV2, ListAccountsReply, ListAccountsRequest, ProfileReply,
     SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequest,
 };
-use reckoner_sdk::wire::profiles::{change_in, profile_out};
+use reckoner_sdk::wire::profiles::{change_in, profile_out, sign_up_fields_v2};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::Problem;
+use reckoner_shard::base::profile::CustomerProfile;
 use reckoner_shard::base::profile::ProfileChange;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::contract::document::ContractDocument;
@@ -37,9 +38,14 @@ impl Profiles for ProfilesService {
     async fn create_v2(&self, request: Request<CreateCustomerRequestV2>) -> Result<Response<ProfileReply>, Status> {
         let (caller, row) = caller::split(request)?;
         let root = wire::account_in(&row.customer)?;
+        let profile = sign_up_fields_v2(&row).and_then(|fields| CustomerProfile::default().changed(&fields));
         let (is_new, warnings) = import::one(&self.0, &caller, row).await?;
-        let reply = self.reply(&root, if is_new { "created" } else { "same" }).await?;
-        Ok(Response::new(ProfileReply { warnings, ..reply }))
+        Ok(Response::new(match profile.ok().filter(|_| is_new) {
+            Some(profile) => {
+                ProfileReply { verdict: "created".to_owned(), profile: Some(profile_out(&root, profile)), warnings }
+            }
+            None => self.reply(&root, "same").await?,
+        }))
     }
 
     async fn import_v2(&self, request: Request<ImportCustomersRequestV2>) -> Result<Response<SignUpReply>, Status> {

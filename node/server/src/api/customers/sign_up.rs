@@ -185,7 +185,7 @@ async fn verdict(context: &Context, candidate: &Candidate) -> Result<&'static st
 
 /// A customer's hierarchy as it stands, wherever its shard is, and its ETag.
 async fn hierarchy_of(context: &Context, customer: &str) -> Result<(Option<Value>, String), ApiError> {
-    match context.client.documents(&wire::account_in(customer)?, None).await {
+    match context.client.recent_documents(&wire::account_in(customer)?).await {
         Ok(documents) => {
             Ok((serde_json::from_slice(&documents.hierarchy).ok(), etags::hierarchy_part(documents.etag()).to_owned()))
         }

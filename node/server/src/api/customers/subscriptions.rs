@@ -1,8 +1,7 @@
 //! Subscriptions to plans. A request is priced by the fold that will bill it, and is then one entry of the customer's
-//! shard, which takes it only while the contract is the one that was priced.
+//! shard, which takes it only while the subscription is the one that was priced.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use reckoner_sdk::proto::{
     ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
@@ -19,17 +18,18 @@ use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::plan_purchases::charged_ahead;
 use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::day::Day;
 use reckoner_shard::books::payer::Purchase;
+use reckoner_shard::contract::changes::request::{ChangeRequest, SubscriptionRequest};
 use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
-use reckoner_shard::machine::amendment::{Amendment, SubscriptionRequest};
 use reckoner_shard::machine::command::{Command, Done};
+use reckoner_shard::machine::proposal::Proposal;
 use reckoner_shard::pricing::catalogue::Catalogue;
-use tokio::time::sleep;
 
-use super::amendment::{check_may_amend, commit, newest_catalogue};
+use super::amendment::{
+    after_pending_bills, after_pending_payments, check_may_amend, check_may_charge, commit, newest_catalogue,
+};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -38,10 +38,6 @@ use crate::peers::blobs::catalogues_of;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::books;
 use crate::routing::context::Context;
-
-/// A request waits 5 s at most for the bill of the change before it.
-const BILL_LOOKS_MAX: u32 = 100;
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a request costs, in the currency of its payer's bill.
 struct Preview {
@@ -59,20 +55,13 @@ pub async fn change(
     caller: &Caller,
     wanted: WireRequest,
 ) -> Result<SubscriptionReply, ApiError> {
-    let (root, kinds) = (wire::account_in(&wanted.customer)?, &caller.grant().documents);
+    let root = wire::account_in(&wanted.customer)?;
     check_may_amend(caller)?;
-    if wanted.after_payment && !kinds.is_empty() {
-        return Err(ApiError::forbidden(format!(
-            "{} is restricted to certain document kinds, so it cannot initiate payments",
-            caller.name()
-        )));
+    if wanted.after_payment {
+        check_may_charge(caller)?;
     }
     let expected: Option<Money> = field("expect", &wanted.expect, "an amount such as 40.00")?;
-    if wanted.after_payment && !wanted.dry_run {
-        await_purchase_bill(context, &root).await?;
-    }
-
-    let (reply, done) = commit(context, &root, || attempt(context, &root, &wanted, expected)).await?;
+    let (reply, done) = commit(context, (caller, &root), || attempt(context, &root, &wanted, expected)).await?;
     Ok(if done == Done::Bought { SubscriptionReply { verdict: "changed".to_owned(), ..reply } } else { reply })
 }
 
@@ -83,12 +72,12 @@ async fn attempt(
     wanted: &WireRequest,
     expected: Option<Money>,
 ) -> Result<(SubscriptionReply, Option<Command>), ApiError> {
-    let (amendment, reply, Preview { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
+    let (mut proposal, reply, Preview { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
 
     // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
-    let Some(from) = amendment.effective.map(Day::of) else {
+    if proposal.effective().is_none() {
         return Ok((SubscriptionReply { verdict: "same".to_owned(), ..reply }, None));
-    };
+    }
     if expected.is_some_and(|expected| expected != due) {
         let detail = format!(
             "the change would cost {} {}, not the expected {}; nothing was changed",
@@ -100,32 +89,18 @@ async fn attempt(
         return Ok((reply, None));
     }
 
-    let (id, action) = (wanted.id.as_str().into(), wanted.action.as_str().into());
-    let purchase =
-        Purchase { id, action, from, due, currency, contract: amendment.document, replaces: amendment.replaces };
+    proposal.set_quote(&wanted.action, due, currency);
+    if expected.is_some() {
+        proposal.require_same_contract();
+    }
     let (command, verdict) = match payer.filter(|_| wanted.after_payment && due > Money::ZERO) {
         Some(payer) => {
-            (books::command(context, books::of_payer(root, &payer, PayerAction::Buy(purchase.into()))), "waiting")
+            let buy = |purchase: Purchase| books::of_payer(root, &payer, PayerAction::Buy(purchase.into()));
+            (proposal.purchase().map(|purchase| books::command(context, buy(purchase))), "waiting")
         }
-        None => {
-            let event = Some(Box::new(purchase.event()));
-            (Command::AmendContract { document: purchase.contract, replaces: purchase.replaces, event }, "changed")
-        }
+        None => (proposal.command(), "changed"),
     };
-    Ok((SubscriptionReply { verdict: verdict.to_owned(), ..reply }, Some(command)))
-}
-
-/// What the change before gives back may pay this one, but is in the books only with its bill.
-async fn await_purchase_bill(context: &Arc<Context>, root: &AccountId) -> Result<(), ApiError> {
-    for _ in 0..BILL_LOOKS_MAX {
-        if !wire::read_of(context, root, None).await?.1.view.awaits_purchase_bill(root)? {
-            return Ok(());
-        }
-        sleep(LOOK_INTERVAL).await;
-    }
-    Err(ApiError::unavailable(format!(
-        "the bill for the previous subscription change of '{root}' is still being computed; try again"
-    )))
+    Ok((SubscriptionReply { verdict: verdict.to_owned(), ..reply }, command))
 }
 
 /// The course of a customer's subscriptions to plans.
@@ -144,14 +119,21 @@ pub async fn list(
     Ok(ListSubscriptionsReply { phases: phases.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?? })
 }
 
-/// The contract with a request in it, the reply of a dry run, and what it costs.
+/// The checked change, the reply of a dry run, and what it costs.
 async fn prepare(
     context: &Arc<Context>,
     root: &AccountId,
     wanted: &WireRequest,
-) -> Result<(Amendment, SubscriptionReply, Preview), ApiError> {
-    let (_, read) = wire::read_of(context, root, None).await?;
-    let (view, id) = (read.view, wanted.id.clone());
+) -> Result<(Proposal, SubscriptionReply, Preview), ApiError> {
+    let comes_first = |other: &Purchase| {
+        let buys = matches!(wanted.action.as_str(), "start" | "change") && !wanted.dry_run;
+        buys && (*other.action == *Purchase::TOP_UP || wanted.after_payment && *other.id != *wanted.id)
+    };
+    let (mut view, name) = (after_pending_payments(context, root, comes_first).await?, wanted.id.clone());
+    // A proration credit of the previous change may pay this one, but is in the books only with its bill.
+    if wanted.after_payment && !wanted.dry_run {
+        view = after_pending_bills(context, root, view).await?.0;
+    }
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
     let today = Timestamp(hierarchy.calendar.local(caller::now(context)).0.div_euclid(DAY) * DAY);
     let day = day_in("from", &wanted.from)?.unwrap_or(today);
@@ -160,25 +142,25 @@ async fn prepare(
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
-    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?;
+    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Balances).await?;
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
-    let is_dry_run = wanted.dry_run;
     catalogues_of(context, &view).await;
     let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
-    let priced = workers::run(context.workers.as_ref(), move || {
-        let amendment = view.amend(&root, &request, blobs.as_ref())?;
-        if is_dry_run && amendment.effective.is_some() {
-            let (document, replaces) = (amendment.document.clone(), amendment.replaces);
-            let command = Command::AmendContract { document, replaces, event: None };
-            view.rehearse(&[command], view.stamp, blobs.as_ref()).map_or(Ok(()), |(_, refusal)| Err(refusal))?;
-        }
-        let row = view.root(&root)?.row();
-        let before = row.terms_with(row.contracts.last().map(|own| &*own.document), cycle, &catalogue)?;
-        let after = row.terms_with(Some(&amendment.document), cycle, &catalogue)?;
-        let preview = preview(&source, &catalogue, [before.as_ref(), after.as_ref()], (&id, day, cycle));
+    let size = source.size() + view.change_size(&root);
+    let priced = workers::run(workers::for_size(context.workers.as_ref(), size), move || {
+        let proposal = view.propose(&root, (ChangeRequest::Subscription(request), &[]), cycle, blobs.as_ref())?;
+        let (row, id) = (view.root(&root)?.row(), proposal.subject());
+        let before = match (source.fold.cycle, source.fold.catalogue.hash) == (cycle, catalogue.hash) {
+            true => source.fold.contract.as_ref().map(|rated| rated.contract.clone()),
+            false => row
+                .terms_with(row.contract_at(cycle).map(|version| &*version.document), cycle, &catalogue)?
+                .map(Arc::new),
+        };
+        let after = row.terms_with(Some(proposal.document()), cycle, &catalogue)?;
+        let preview = preview(&source, &catalogue, [before.as_deref(), after.as_ref()], (id, day, cycle));
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
         let Preview { due, estimates, currency, .. } = preview;
-        let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
+        let is_at_once = proposal.contract().plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
         if is_paid_first && !(is_at_once && day == today) {
             return Err(ApiError::invalid(
                 "`after_payment` can be used only if the subscription has `at_once` set (its fees are billed \
@@ -197,19 +179,19 @@ async fn prepare(
         let reply = SubscriptionReply {
             usage_due: preview.usage_due.map(|amount| amount.digits(currency)),
             verdict: "planned".to_owned(),
-            effective: amendment.effective.map(|day| day.date().to_string()).unwrap_or_default(),
+            effective: proposal.effective().map(|day| day.date().to_string()).unwrap_or_default(),
             due: due.digits(currency),
             currency: currency.to_string(),
             cycle: cycle.to_string(),
             estimate_before: estimates[0].digits(currency),
             estimate_after: estimates[1].digits(currency),
-            phases: phases(&amendment.contract, &catalogue, &hierarchy)
+            phases: phases(proposal.contract(), &catalogue, &hierarchy)
                 .into_iter()
-                .filter(|own| own.id == id)
+                .filter(|phase| phase.id == name)
                 .collect(),
-            warnings: amendment.warnings.iter().map(ToString::to_string).chain(late).chain(usage).collect(),
+            warnings: proposal.warnings.iter().map(ToString::to_string).chain(late).chain(usage).collect(),
         };
-        Ok::<_, ApiError>((amendment, reply, preview))
+        Ok::<_, ApiError>((proposal, reply, preview))
     });
     priced.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
 }
@@ -237,16 +219,15 @@ fn preview(
     };
     let [before, after] = contracts.map(|contract| {
         let input = FoldInput { contract, ..input.clone() };
-        let (bills, without_usage) = (fold(&input)?, fold(&FoldInput { counters: Vec::new(), ..input.clone() })?);
+        let bills = fold(&input)?;
         let (estimate, listed) = (sum(&bills, |bill| bill.payable.0), sum(&bills, usage_at_list_prices));
+        let without_usage = match input.counters.is_empty() {
+            true => estimate,
+            false => sum(&fold(&FoldInput { counters: Vec::new(), ..input.clone() })?, |bill| bill.payable.0),
+        };
         // An amount that a credit note has returned does not come back a second time.
         let withheld = sum(&further(&input, bills, earlier)?, |bill| bill.already_refunded.0);
-        Ok([
-            estimate,
-            charged_ahead(&input, id, day)?.0 + withheld,
-            listed,
-            estimate - sum(&without_usage, |bill| bill.payable.0),
-        ])
+        Ok([estimate, charged_ahead(&input, id, day)?.0 + withheld, listed, estimate - without_usage])
     });
     let (before, after) = (before?, after?);
     let [_, due, listed, usage] = std::array::from_fn(|at| Money(after[at] - before[at]));
@@ -265,7 +246,7 @@ fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> 
         let phases = timeline(plan, &own.span, catalogue, &hierarchy.calendar).into_iter();
         phases.filter(|phase| hierarchy.ends_on.is_none_or(|end| phase.span.from < end)).map(|phase| {
             SubscriptionPhase {
-                id: own.id.to_string(),
+                id: own.name().to_owned(),
                 account: own.who.account().to_string(),
                 plan: phase.plan.name.to_string(),
                 version: phase.plan.effective.date().to_string(),

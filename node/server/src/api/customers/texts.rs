@@ -113,7 +113,18 @@ pub async fn on_worker<T: Send + 'static>(
     context: &Context,
     read: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, ApiError> {
-    Ok(workers::run(context.workers.as_ref(), read).await.map_err(|lost| ApiError::unavailable(lost.to_string()))??)
+    by_size(context, usize::MAX, read).await
+}
+
+/// The same for a job whose [size](workers::for_size) is known.
+pub(super) async fn by_size<T: Send + 'static>(
+    context: &Context,
+    size: usize,
+    read: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, ApiError> {
+    Ok(workers::run(workers::for_size(context.workers.as_ref(), size), read)
+        .await
+        .map_err(|lost| ApiError::unavailable(lost.to_string()))??)
 }
 
 /// The document that moves an account; `None` where it is there already.

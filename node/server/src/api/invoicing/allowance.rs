@@ -44,7 +44,7 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
     }
 
     let billing::Source { fold: source, earlier, .. } =
-        billing::source(context, &read.view, &root, cycle, FoldScope::Now).await?;
+        billing::source(context, &read.view, &root, cycle, FoldScope::Balances).await?;
     let instant = caller::now(context);
     let rows = workers::run(context.workers.as_ref(), move || {
         let (input, broken) =
@@ -92,7 +92,8 @@ fn of_plans(
         })
     };
     let plans = source.contract.iter().flat_map(|own| own.contract.plans());
-    let own: BTreeSet<&ClauseId> = plans.filter(|(own, _)| covers(own)).map(|(own, _)| &own.id).collect();
+    let plans: BTreeMap<&ClauseId, &Subscription> = plans.map(|(plan, _)| (&plan.id, plan)).collect();
+    let own: BTreeSet<&ClauseId> = plans.values().filter(|plan| covers(plan)).map(|plan| &plan.id).collect();
 
     let (sku, is_running) = (catalogue.sku_by_id(&request.sku), hierarchy.calendar.period(cycle).contains(now));
     let mut sums: BTreeMap<_, (SkuIndex, i128, i128)> = BTreeMap::new();
@@ -110,7 +111,7 @@ fn of_plans(
         unit: catalogue.sku(sku).unit.to_string(),
         granted: Quantity(granted).to_string(),
         left: Some(Quantity(left).to_string()),
-        subscription: subscription.to_string(),
+        subscription: plans.get(subscription).map_or(subscription.as_str(), |plan| plan.name()).to_owned(),
         left_at_close: None,
     };
     Ok(sums.into_iter().map(row).collect())

@@ -40,6 +40,9 @@ const EARLY_REST_A_ROW: Duration = Duration::from_micros(250);
 /// Cuts of one entry.
 const CUTS_MAX: usize = 256;
 
+/// Each round of cutoffs lists all exceptions, so a large shard has larger rounds.
+const ROUNDS_MAX: usize = 16;
+
 /// A bill run that a full disk or paused numbering holds up for so long ends with that word.
 const HINDERED_MAX: Duration = Duration::from_secs(10);
 
@@ -186,7 +189,11 @@ impl BillRun {
         let mut refusals = Refusals { plain: self.cut_plain(part).await?, ..Refusals::default() };
         let open = part.rows.iter().filter(|row| row.standing == CycleStage::Open).map(|row| &row.root);
         let open: Vec<AccountId> = open.filter(|root| !self.refusals.roots.contains_key(*root)).cloned().collect();
-        for roots in open.chunks(CUTS_MAX) {
+
+        // A customer is unpacked from its cutoff until its bills are issued.
+        let waiting = part.rows.iter().filter(|row| row.standing == CycleStage::Cut).count();
+        let room = (PLAIN_AHEAD as usize).max(part.rows.len() / ROUNDS_MAX).saturating_sub(waiting);
+        for roots in open.chunks(CUTS_MAX).take(room.div_ceil(CUTS_MAX)) {
             refusals.roots.extend(self.cut_roots(part.shard, roots).await?);
         }
         Ok(refusals)

@@ -18,6 +18,7 @@ use super::issued::{self, IssuedBillRow};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::peers::blobs;
+use crate::peers::history;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
 
@@ -171,7 +172,11 @@ async fn entries(
     let contract = match &body.contract {
         None => None,
         Some(contract) => {
-            let versions = read.view.contracts(&body.root)?;
+            let mut versions = read.view.contracts(&body.root)?;
+            if contract.own_hash().is_some_and(|hash| versions.iter().all(|version| version.hash != hash)) {
+                let view = history::recalled(context, &read.view, &body.root, |carried| carried.until > body.cycle);
+                versions = view.await?.contracts(&body.root)?;
+            }
             let found = versions.iter().find(|version| version.hash == contract.hash);
             found.map(|version| {
                 let out = Version {

@@ -114,7 +114,7 @@ pub async fn journal(context: &Context, request: ExportJournalRequest) -> Result
 pub async fn parties(context: &Arc<Context>, customer: &str) -> Result<PartiesReply, ApiError> {
     let (customer, reader) = (wire::account_in(customer)?, reader(context));
     let profile = wire::read_of(context, &customer, None).await?.1.view.profile(&customer)?;
-    let documents = context.client.documents(&customer, None).await.map_err(ApiError::of_client)?;
+    let documents = context.client.recent_documents(&customer).await.map_err(ApiError::of_client)?;
     let hash = documents.catalogue.and_then(|own| own.hash[..].try_into().ok());
     let is_seller = hash
         .and_then(|hash| context.catalogues.catalogue(&hash))

@@ -110,7 +110,7 @@ fn bills_of(
         });
     }
     if !own.bills.is_empty() {
-        let contracts = scan.view().contracts(root.name()).ok()?;
+        let contracts = month.contracts(root)?;
         own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
     }
     if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.own_hierarchy().is_some() {

@@ -9,7 +9,7 @@ use reckoner_sdk::proto::SlotInterval;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::{Status, newest_counting};
+use reckoner_shard::billing::cycle::newest_counting;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::roots::Root;
@@ -68,7 +68,7 @@ impl SlotScan {
         let (mut slots, mut weight) = (Vec::new(), 0);
         for slot in (first..end as u16).map(Slot).take_while(|slot| read.view.check_owned(*slot).is_ok()) {
             let roots = read.view.slot(slot).map(|data| &data.roots);
-            weight += roots.map_or(0, |own| own.len() + own.exceptions().count() * EXCEPTION_WEIGHT);
+            weight += roots.map_or(0, |own| own.len() + own.not_plain().count() * EXCEPTION_WEIGHT);
             slots.push(slot);
             if weight >= customers {
                 break;
@@ -116,11 +116,7 @@ impl SlotScan {
             return CycleState::Absent;
         }
         if cycle < open {
-            let is_issued = match root {
-                Root::Plain(plain) => cycle < plain.until,
-                Root::Exception(row) => row.cycles.status(cycle, self.now) == Status::Issued,
-            };
-            return if is_issued { CycleState::Issued } else { CycleState::Closing };
+            return if root.closing() == Some(cycle) { CycleState::Closing } else { CycleState::Issued };
         }
         match root.calendar().instants(cycle) {
             period if period.until <= self.now => CycleState::Grace,

@@ -90,8 +90,8 @@ fn from_slot(
 ) -> Option<()> {
     let mut unbilled = match root {
         Root::Plain(plain) => forecaster.bills(plain, &months[0])?,
-        Root::Exception(row) if totals.state == CycleState::Issued && row.cycles.late.is_empty() => Vec::new(),
-        Root::Exception(_) => return None,
+        _ if totals.state == CycleState::Issued && root.cycles().late.is_empty() => Vec::new(),
+        _ => return None,
     };
     for month in months {
         for bill in month.bills(root)? {

@@ -1,6 +1,7 @@
 //! The cycle clock: a loop beside each shard that works only on its leader. It gives a new shard its genesis, sees
 //! which cycles are due, and proposes the next step of each: cut, then billed. Every step is a small entry and harmless
 //! when repeated, so the next leader simply goes on. It also begins the comparisons of replicas that are due.
+//! On every replica, it has idle customers packed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +49,9 @@ const PLAIN_ENTRY_BILLS: usize = 2_048;
 /// How soon to look again while folds run at peers. Those of this replica wake the clock when they end.
 const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A customer is packed after it was idle for one or two such periods.
+const PACKING_PERIOD: Duration = Duration::from_secs(1);
+
 /// Steps of one look.
 const STEPS_MAX: usize = 1_024;
 
@@ -72,6 +76,7 @@ pub struct CycleClock {
     due: BillsDue,
     /// Before this, looks pass over the bills whose folds still run.
     sweep_at: Instant,
+    packed_at: Instant,
     /// Hierarchies whose bills are folded here, and not yet by a majority.
     without_majority: Vec<AccountId>,
     /// Looks which payers have come to their threshold.
@@ -90,7 +95,21 @@ impl Reconcile for CycleClock {
         let due = BillsDue::new(shard.waiting_bills().clone());
         let (sweep_at, (versions, without_majority, thresholds, levels, recalls)) =
             (Instant::now(), Default::default());
-        (Self { context, shard, versions, due, sweep_at, without_majority, thresholds, levels, recalls }, wake)
+        (
+            Self {
+                context,
+                shard,
+                versions,
+                due,
+                sweep_at,
+                packed_at: sweep_at,
+                without_majority,
+                thresholds,
+                levels,
+                recalls,
+            },
+            wake,
+        )
     }
 
     async fn look(&mut self) -> Duration {
@@ -130,6 +149,10 @@ impl CycleClock {
     async fn take_steps(&mut self) -> Result<LookResult, Error> {
         if !self.shard.has_begun() && self.shard.view(Some(Slot(0))).await?.view.identity.is_some() {
             self.shard.note_begun();
+        }
+        if self.packed_at.elapsed() >= PACKING_PERIOD {
+            self.shard.pack_idle_customers().await?;
+            self.packed_at = Instant::now();
         }
         if !self.shard.leads() {
             self.due.forget();

@@ -42,13 +42,11 @@ async fn buy(
             tokio::time::sleep(BILL_WAIT).await;
             continue;
         };
-        let source = billing::source(context, &view, root, cycle, FoldScope::Now).await?.fold;
-        let (read, blobs) = (view.clone(), context.catalogues.clone());
-        let due =
-            workers::run(context.workers.as_ref(), move || read.due_top_up_after(&source, &documents, blobs.as_ref()))
-                .await??;
-        let Some(amendment) = due else { break };
-        let (mut outcomes, _) = shard.command(&[view.grant_command(amendment)?]).await?;
+        let source = billing::source(context, &view, root, cycle, FoldScope::Balances).await?.fold;
+        let (cluster, blobs) = (context.cluster, context.catalogues.clone());
+        let due = move || view.top_up_command((&source, &documents), cluster, blobs.as_ref());
+        let Some(command) = workers::run(context.workers.as_ref(), due).await?? else { break };
+        let (mut outcomes, _) = shard.command(&[command]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
             && !matches!(refusal.reason, Reason::VersionConflict | Reason::PreconditionFailed)
         {

@@ -130,10 +130,11 @@ fn in_bulk(
     for (cycle, bills) in bills {
         recent.bills += bills.len() as u64;
         let pages = MonthPages::read(data, cycle, &content);
-        let month = pages.by_customer();
+        let (month, mut listings) = (pages.by_customer(), BTreeMap::new());
         for bill in bills {
             let mut body = || {
-                let listed = month.bills(data.roots.get(data.roots.number_of(&bill.0)?)?)?;
+                let number = data.roots.number_of(&bill.0)?;
+                let listed = listings.entry(number).or_insert_with(|| month.bills(&data.roots[number])).as_ref()?;
                 let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
                 month.body(listed, context.catalogues.as_ref(), writers)
             };

@@ -2,58 +2,63 @@
 
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::Cause;
+use crate::base::time::{MINUTE, Timestamp};
 use crate::contract::balance::BalanceKind;
+use crate::contract::changes::request::ChangeRequest;
 use crate::contract::document_clause::CreditStage;
 use crate::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use crate::contract::grants::AutoTopUpDocument;
-use crate::machine::amendment::Amendment;
 use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{TestShard, account, cycle, enrolment, time};
+use crate::placement::slot_of;
 
-const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#;
+pub(super) const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#;
 const PREPAID: &str = r#"{"id":"paid","mechanism":"prepayment","amount":"100","purchase":true}"#;
 
 fn amount(text: &str) -> Money {
     text.parse().unwrap()
 }
 
-fn clause(id: &str, benefit: Benefit, months: Option<u32>) -> GrantRequest {
+pub(super) fn clause(id: &str, benefit: Benefit, months: Option<u32>) -> GrantRequest {
     GrantRequest::Clause(ClauseGrant { id: id.to_owned(), text: None, benefit, effective: None, months })
 }
 
-fn credit(id: &str, value: &str) -> GrantRequest {
+pub(super) fn credit(id: &str, value: &str) -> GrantRequest {
     clause(id, Benefit::Credit(amount(value), CreditStage::Before), None)
 }
 
-fn top_up(id: &str, value: &str) -> GrantRequest {
+pub(super) fn top_up(id: &str, value: &str) -> GrantRequest {
     GrantRequest::TopUp { id: id.to_owned(), prepayment: None, amount: amount(value), is_automatic: false }
 }
 
 /// Buys 50 whenever less than 20 is left.
 fn rule(limit: u32) -> GrantRequest {
-    let rule = AutoTopUpDocument { below: "20".to_owned(), amount: "50".to_owned(), limit: Some(limit) };
+    let rule =
+        AutoTopUpDocument { below: "20".to_owned(), amount: "50".to_owned(), limit: Some(limit), after_payment: false };
     GrantRequest::AutoTopUp { prepayment: None, rule: Some(rule) }
 }
 
-fn command(Amendment { document, replaces, .. }: Amendment) -> Command {
-    Command::AmendContract { document, replaces, event: None }
+fn prepare(store: &mut TestBillStore, request: &GrantRequest) -> Command {
+    store.propose(ChangeRequest::Grant(request.clone())).unwrap().unwrap()
 }
 
-fn prepare(shard: &mut TestShard, request: &GrantRequest) -> Result<Command, Reason> {
-    let view = shard.state.view();
-    let granted = view.grant(&account("acme"), request, shard.stamp.cycle(), &shard.blobs);
-    granted.and_then(|(amendment, _)| view.grant_command(amendment)).map_err(|refusal| refusal.reason)
+pub(super) fn grant(store: &mut TestBillStore, request: &GrantRequest) -> Result<Done, Reason> {
+    store.change(ChangeRequest::Grant(request.clone()))
 }
 
-fn grant(store: &mut TestBillStore, request: &GrantRequest) -> Result<Done, Reason> {
-    let command = prepare(&mut store.shard, request)?;
-    store.shard.command(command)
+/// Returns the invoice that the top-up's own log entry issues.
+fn buy(store: &mut TestBillStore, id: &str, value: &str) -> Vec<Money> {
+    let command = prepare(store, &top_up(id, value));
+    Vec::from_iter(store.execute(command).unwrap().1)
 }
 
-fn apply(store: &mut TestBillStore, effective: &str, rest: &str) -> Result<Done, Reason> {
+fn end(store: &mut TestBillStore, id: &str, until: Option<&str>) -> Result<Done, Reason> {
+    store.change(ChangeRequest::EndGrant { id: id.to_owned(), until: until.map(cycle) })
+}
+
+pub(super) fn apply(store: &mut TestBillStore, effective: &str, rest: &str) -> Result<Done, Reason> {
     let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}",{rest}}}"#);
     store.shard.command(Command::PutContract { document: document.into_bytes(), job: String::new() })
 }
@@ -65,13 +70,14 @@ fn bill_100(store: &mut TestBillStore, month: &str) -> Vec<Money> {
 
 /// Proposes each automatic top-up twice, as two leaders might, and returns the purchase bills.
 fn buy_due(store: &mut TestBillStore, month: &str) -> Vec<Money> {
+    let mut invoices = Vec::new();
     loop {
         let (view, blobs) = (store.shard.state.view(), &store.shard.blobs);
         let source = view.fold_source_for(&account("acme"), cycle(month), blobs, UsageSelection::OnTime).unwrap();
-        let Some(due) = view.due_top_up(&source, blobs).unwrap().map(command) else { break };
-        assert_eq!((store.shard.ok(due.clone()), store.shard.ok(due)), (Done::Changed, Done::Unchanged));
+        let Some(due) = view.top_up_command((&source, &[]), 0, blobs).unwrap() else { return invoices };
+        invoices.extend(store.execute(due.clone()).unwrap().1);
+        assert_eq!(store.shard.command(due), Err(Reason::PreconditionFailed));
     }
-    store.run_for(month, Cause::Purchases)
 }
 
 fn liability(store: &mut TestBillStore) -> Money {
@@ -103,7 +109,7 @@ fn a_grant_lasts_for_its_months_however_often_it_is_repeated() {
 #[test]
 fn a_grant_that_a_close_overtakes_is_prepared_again_for_the_next_cycle() {
     let (mut store, request) = (TestBillStore::new(None), clause("promo", Benefit::AmountOff(amount("30")), Some(1)));
-    let overtaken = prepare(&mut store.shard, &request).unwrap();
+    let overtaken = prepare(&mut store, &request);
     assert_eq!(bill_100(&mut store, "2024-09"), money(&["100"]));
     assert_eq!(store.shard.command(overtaken), Err(Reason::PreconditionFailed));
     assert_eq!(grant(&mut store, &request), Ok(Done::Changed));
@@ -111,13 +117,65 @@ fn a_grant_that_a_close_overtakes_is_prepared_again_for_the_next_cycle() {
 }
 
 #[test]
-fn the_second_of_two_simultaneous_grants_is_prepared_again() {
+fn simultaneous_grants_do_not_conflict() {
     let mut store = TestBillStore::new(None);
-    let stale = prepare(&mut store.shard, &credit("second", "20")).unwrap();
-    grant(&mut store, &credit("first", "10")).unwrap();
-    assert_eq!(store.shard.command(stale), Err(Reason::VersionConflict));
-    grant(&mut store, &credit("second", "20")).unwrap();
-    assert_eq!(bill_100(&mut store, "2024-09"), money(&["70"]));
+    let requests = [credit("a", "10"), top_up("b", "5"), credit("c", "20"), top_up("d", "7")];
+    for command in requests.map(|request| prepare(&mut store, &request)) {
+        assert_eq!(store.execute(command.clone()).unwrap().0, Done::Changed);
+        assert_eq!(store.execute(command), Ok((Done::Unchanged, None)));
+    }
+    assert_eq!(store.due("2024-09-29"), None);
+    assert_eq!(bill_100(&mut store, "2024-09"), money(&["58"]));
+}
+
+#[test]
+fn grants_reach_a_scheduled_contract() {
+    let mut store = TestBillStore::new(None);
+    store.contract_from("2024-11", &format!(r#""clauses":[{VAT}]"#));
+    grant(&mut store, &credit("sorry", "10")).unwrap();
+    grant(&mut store, &clause("promo", Benefit::AmountOff(amount("30")), None)).unwrap();
+    assert_eq!(buy(&mut store, "order", "150"), money(&["150"]));
+    end(&mut store, "promo", Some("2024-12")).unwrap();
+    // The wallet pays 60, 70 and 20. November is (70 - 20) x 1.2.
+    let bills = ["2024-09", "2024-10", "2024-11", "2024-12"].map(|month| bill_100(&mut store, month));
+    assert_eq!(bills.concat(), money(&["0", "0", "60", "120"]));
+}
+
+#[test]
+fn a_grant_ends_without_changing_an_invoice() {
+    let mut store = TestBillStore::new(Some(VAT));
+    let (half, mistake) = (clause("half", Benefit::PercentOff("50".to_owned()), None), credit("mistake", "500"));
+    grant(&mut store, &half).unwrap();
+    store.push("2024-09", 10_000);
+    assert_eq!(store.start_run("2024-09"), money(&["60"]));
+    grant(&mut store, &mistake).unwrap();
+    assert_eq!(end(&mut store, "mistake", Some("2024-09")), Ok(Done::Changed));
+    assert_eq!(end(&mut store, "half", Some("2024-09")), Err(Reason::EffectiveTooEarly));
+    assert_eq!(end(&mut store, "half", None), Ok(Done::Changed));
+    assert_eq!(bill_100(&mut store, "2024-09"), money(&["60"]));
+
+    store.restart();
+    for (id, request) in [("half", &half), ("mistake", &mistake)] {
+        assert_eq!([end(&mut store, id, None), grant(&mut store, request)], [Ok(Done::Unchanged), Ok(Done::Unchanged)]);
+    }
+    assert_eq!(grant(&mut store, &credit("mistake", "5")), Err(Reason::VersionConflict));
+    assert_eq!(bill_100(&mut store, "2024-10"), money(&["120"]));
+    buy(&mut store, "order", "10");
+    assert_eq!(end(&mut store, "vat", None), Err(Reason::NotFound));
+    assert_eq!(end(&mut store, "prepaid", None), Err(Reason::InvalidValue));
+}
+
+#[test]
+fn an_old_export_of_the_contract_does_not_repeat_merged_top_ups() {
+    let (mut store, mut exports) = (TestBillStore::new(None), Vec::new());
+    for number in 0..40 {
+        buy(&mut store, &format!("order-{number}"), "2");
+        exports.push(store.shard.state.view().contracts(&account("acme")).unwrap().last().unwrap().document.to_vec());
+    }
+    for document in exports {
+        assert_eq!(store.shard.ok(Command::PutContract { document, job: String::new() }), Done::Unchanged);
+    }
+    assert_eq!(bill_100(&mut store, "2024-09"), money(&["20"]));
 }
 
 #[test]
@@ -173,27 +231,31 @@ fn a_request_that_cannot_take_effect_as_asked_is_rejected() {
     ] {
         assert_eq!(grant(&mut store, &request), Err(reason), "{request:?}");
     }
-    store.contract_from("2024-12", &format!(r#""clauses":[{PREPAID}]"#));
-    assert_eq!(grant(&mut store, &credit("new", "10")), Err(Reason::EffectiveTooEarly));
 }
 
 #[test]
 fn grants_wait_for_the_upgrade() {
-    let mut old = TestShard::under(1, 1 << 20);
-    old.put("acme", "").unwrap();
-    assert_eq!(prepare(&mut old, &credit("sorry", "10")).err(), Some(Reason::InvalidDocument));
-    let command = prepare(&mut TestShard::acme(), &credit("sorry", "10")).unwrap();
-    assert_eq!(old.command(command), Err(Reason::InvalidDocument));
+    let [mut first, mut second] = [1, 2].map(|version| {
+        let mut shard = TestShard::under(version, 1 << 20);
+        shard.put("acme", "").unwrap();
+        TestBillStore::of(shard)
+    });
+    assert_eq!(grant(&mut first, &credit("sorry", "10")), Err(Reason::InvalidDocument));
+    let command = prepare(&mut second, &credit("sorry", "10"));
+    assert!(matches!(command, Command::AmendContract { .. }));
+    assert_eq!(first.shard.command(command.clone()), Err(Reason::InvalidDocument));
+    second.shard.ok(command);
+    assert_eq!(end(&mut second, "sorry", None), Err(Reason::InvalidDocument));
+    second.contract_from("2024-12", r#""clauses":[]"#);
+    assert_eq!(grant(&mut second, &credit("new", "10")), Err(Reason::EffectiveTooEarly));
 }
 
 #[test]
 fn a_top_up_in_the_grace_period_is_billed_once() {
     let mut store = TestBillStore::new(Some(VAT));
-    grant(&mut store, &top_up("first", "80")).unwrap();
-    assert_eq!(store.run_for("2024-09", Cause::Purchases), money(&["96"]));
+    assert_eq!(buy(&mut store, "first", "80"), money(&["96"]));
     store.shard.stamp = time("2024-10-01");
-    grant(&mut store, &top_up("second", "50")).unwrap();
-    assert_eq!(store.run_for("2024-10", Cause::Purchases), money(&["60"]));
+    assert_eq!(buy(&mut store, "second", "50"), money(&["60"]));
     assert_eq!(grant(&mut store, &top_up("second", "50.00")), Ok(Done::Unchanged));
     assert_eq!((bill_100(&mut store, "2024-09"), liability(&mut store)), (money(&["0"]), amount("30")));
     // (100 - 30) x 1.2
@@ -212,7 +274,7 @@ fn a_prepayment_tops_itself_up_to_its_limit() {
 
     // A top-up costs 50 x 1.2. The balance is 0, then exactly 20, then 19.99, and then far below zero.
     assert_eq!(buy_due(&mut store, "2024-09"), money(&["60"]));
-    for (cents, bills) in [(3_000, &[][..]), (1, &["60"]), (46_999, &["120"])] {
+    for (cents, bills) in [(3_000, &[][..]), (1, &["60"]), (46_999, &["60", "60"])] {
         store.push("2024-09", cents);
         assert_eq!(buy_due(&mut store, "2024-09"), money(bills), "{cents}");
     }
@@ -225,4 +287,19 @@ fn a_prepayment_tops_itself_up_to_its_limit() {
     store.push("2024-10", 4_000);
     assert_eq!(buy_due(&mut store, "2024-10"), []);
     assert_eq!((store.close("2024-10"), liability(&mut store)), (money(&["0"]), amount("10")));
+}
+
+#[test]
+fn a_neighbours_usage_does_not_make_a_wallet_due_for_a_check() {
+    let mut store = TestBillStore::new(None);
+    grant(&mut store, &rule(1)).unwrap();
+    let now = store.shard.stamp;
+    store.shard.state.due(now, usize::MAX);
+    let checks = |store: &mut TestBillStore, minutes| {
+        store.shard.state.slot_mut(slot_of("acme"), 1).unwrap();
+        store.shard.state.spend_checks(Timestamp(now.0 + minutes * MINUTE)).top_ups.len()
+    };
+    assert_eq!([checks(&mut store, 0), checks(&mut store, 2)], [1, 0]);
+    store.push("2024-09", 1);
+    assert_eq!([checks(&mut store, 4), checks(&mut store, 6)], [1, 0]);
 }

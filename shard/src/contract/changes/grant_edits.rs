@@ -1,0 +1,78 @@
+//! Ends grants, and keeps a contract's list of grants short however many calls have added to it.
+
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, CycleOrDay};
+use crate::contract::document::ContractDocument;
+use crate::contract::grants::TopUpDocument;
+use crate::contract::past_grants::GrantKey;
+
+/// The newest top-ups keep entries of their own.
+const RECENT_TOP_UPS: usize = 8;
+
+/// A proration credit can refill a credit for as long as a yearly fee runs.
+const EXPIRED_CYCLES_KEPT: u32 = 13;
+
+impl ContractDocument {
+    /// Ends a credit or a coupon before a cycle, and removes one that would have no cycle left. Returns its key, or
+    /// `None` if this version does not have it.
+    pub(crate) fn end_grant(&mut self, id: &str, end: CycleId) -> Result<Option<GrantKey>, Refusal> {
+        let Some(key) = self.granted(id).map(GrantKey::of_clause) else { return Ok(None) };
+        let clause = self.clauses.iter_mut().find(|clause| clause.id() == id);
+        let Some([effective, until]) = clause.and_then(|clause| clause.grant_dates_mut()) else {
+            let detail = format!("{id} is a prepayment; to undo a top-up, issue a credit note for its bill");
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        };
+        if end <= effective.map_or(self.effective, CycleOrDay::first) {
+            self.remove_grant(id);
+        } else if until.is_none_or(|until| end < until.after()) {
+            *until = Some(CycleOrDay::Cycle(end));
+        }
+        Ok(Some(key))
+    }
+
+    fn remove_grant(&mut self, id: &str) {
+        self.clauses.retain(|clause| clause.id() != id);
+        self.grants.clauses.retain(|granted| granted != id);
+        self.grants.invoiced.retain(|entry| entry.clause != id);
+    }
+
+    /// Drops details that no cycle from `open` on depends on. Returns the keys of the grants concerned.
+    pub(crate) fn shorten_grants(&mut self, open: CycleId) -> Vec<GrantKey> {
+        self.grants.invoiced.retain(|entry| entry.cycle >= open);
+        let is_old = |until: CycleOrDay| until.after().ordinal() + EXPIRED_CYCLES_KEPT <= open.ordinal();
+        let expired = self.clauses.iter().filter(|clause| clause.heading().until.is_some_and(is_old));
+        let mut expired = Vec::from_iter(expired.filter_map(|clause| self.granted(clause.id())).cloned());
+        expired.retain_mut(|clause| clause.grant_dates_mut().is_some());
+        expired.iter().for_each(|clause| self.remove_grant(clause.id()));
+
+        let mut keys = self.merge_top_ups(open);
+        keys.extend(expired.iter().map(GrantKey::of_clause));
+        keys
+    }
+
+    /// Adds older top-ups to the previous entry of their prepayment, which leaves every sum as it is.
+    fn merge_top_ups(&mut self, open: CycleId) -> Vec<GrantKey> {
+        let (grants, mut keys) = (&mut self.grants, Vec::new());
+        let older = grants.top_ups.len().saturating_sub(RECENT_TOP_UPS);
+        if older <= RECENT_TOP_UPS {
+            return keys;
+        }
+        let amount = |top_up: &TopUpDocument| top_up.amount.parse::<Money>().unwrap_or_default();
+        for (position, top_up) in std::mem::take(&mut grants.top_ups).into_iter().enumerate() {
+            let is_needed = position >= older
+                || top_up.automatic >= Some(open)
+                || grants.invoiced.iter().any(|entry| entry.top_up.as_ref() == Some(&top_up.id));
+            match grants.top_ups.iter_mut().rfind(|previous| !is_needed && previous.prepayment == top_up.prepayment) {
+                Some(previous) => {
+                    let single = [&*previous, &top_up].into_iter().filter(|entry| entry.count.is_none());
+                    keys.extend(single.map(|entry| GrantKey::of_top_up(&entry.id, &entry.prepayment, amount(entry))));
+                    previous.amount = Money(amount(previous).0.saturating_add(amount(&top_up).0)).to_string();
+                    previous.count = Some(previous.count.unwrap_or(1).saturating_add(top_up.count.unwrap_or(1)));
+                }
+                None => grants.top_ups.push(top_up),
+            }
+        }
+        keys
+    }
+}

@@ -1,0 +1,87 @@
+//! One change to a customer, as the log and a waiting purchase store it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::Money;
+use crate::base::time::{CycleId, Timestamp};
+use crate::contract::document::{ChangeDocument, SubscriptionDocument};
+use crate::contract::grant_request::GrantRequest;
+use crate::contract::grants::InvoicedDocument;
+
+/// A change to a plan subscription.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "its command is boxed as a whole")]
+pub enum SubscriptionRequest {
+    /// Starts a subscription, or starts a cancelled one again.
+    Start(SubscriptionDocument),
+    Change(String, ChangeDocument),
+    /// Ends it on a day, regardless of its plan's notice period.
+    End(String, Timestamp),
+}
+
+impl SubscriptionRequest {
+    /// The id of the subscription, and the day of the change.
+    pub(crate) fn target(&self) -> (&str, Timestamp) {
+        match self {
+            SubscriptionRequest::Start(subscription) => (&subscription.id, subscription.from),
+            SubscriptionRequest::Change(id, change) => (id, change.from),
+            SubscriptionRequest::End(id, day) => (id, *day),
+        }
+    }
+}
+
+/// The change that a caller asks for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub enum ChangeRequest {
+    Subscription(SubscriptionRequest),
+    Grant(GrantRequest),
+    /// Ends a credit or a coupon before the cycle `until`, which defaults to the next one.
+    EndGrant {
+        id: String,
+        until: Option<CycleId>,
+    },
+}
+
+/// A request with the facts that the state machine cannot look up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct CustomerChange {
+    pub(crate) root: AccountId,
+    pub(crate) request: ChangeRequest,
+    /// The current cycle when the request was made.
+    pub(crate) cycle: CycleId,
+    /// The amounts that a grant must leave as they were invoiced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) invoiced: Vec<InvoicedDocument>,
+    /// The name of a subscription change and its price, for its event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) quote: Option<(Box<str>, Money, Currency)>,
+    pub(crate) conditions: Conditions,
+}
+
+/// Hashes of the state that the reply to a request depends on. Any other state may change until it is applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Conditions {
+    pub open_bills: Option<u64>,
+    pub subscription: Option<u64>,
+    pub contract: Option<u64>,
+}
+
+impl CustomerChange {
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("a change of strings and numbers serializes")
+    }
+
+    pub(crate) fn from_json(json: &[u8]) -> serde_json::Result<CustomerChange> {
+        serde_json::from_slice(json)
+    }
+
+    /// The id and the amount, if it is a top-up.
+    pub(crate) fn top_up(&self) -> Option<(&str, Money)> {
+        let ChangeRequest::Grant(GrantRequest::TopUp { id, amount, .. }) = &self.request else { return None };
+        Some((id, *amount))
+    }
+}

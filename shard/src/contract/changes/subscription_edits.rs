@@ -1,0 +1,181 @@
+//! Writes a subscription request into a contract document.
+
+use super::request::SubscriptionRequest;
+use crate::base::calendar::Calendar;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
+use crate::contract::document::SubscriptionStatus::{Cancelled, Reinstated};
+use crate::contract::document::{ChangeDocument, ContractDocument, SubscriptionDocument};
+use crate::contract::terms::Contract;
+use crate::contract::timeline::{Phase, timeline};
+use crate::pricing::catalogue::Catalogue;
+
+/// From this many changes on one day, a change overwrites the previous one if it repeats all of its fields.
+const DAILY_CHANGES_KEPT: usize = 8;
+
+/// Edits the plan subscriptions of one contract version.
+pub(crate) struct SubscriptionEditor<'a, 'c> {
+    pub document: &'a mut ContractDocument,
+    pub catalogue: &'c Catalogue,
+    pub calendar: &'a Calendar,
+}
+
+impl<'c> SubscriptionEditor<'_, 'c> {
+    /// Returns the position of the subscription concerned.
+    pub fn apply(&mut self, request: &SubscriptionRequest) -> Result<usize, Refusal> {
+        let (name, day) = request.target();
+        let all = &self.document.subscriptions;
+        let mut named = Vec::from_iter((0..all.len()).filter(|at| all[*at].is_called(name)));
+        named.sort_by_key(|at| all[*at].from);
+        if let SubscriptionRequest::Start(new) = request {
+            return self.start(new, &named);
+        }
+
+        let current = named.iter().rposition(|at| all[*at].from <= day).unwrap_or_default();
+        let Some(&at) = named.get(current) else {
+            let detail = format!(
+                "customer '{}' has no plan subscription '{name:.128}'; check the id with 'subscriptions list', or \
+                 start the subscription",
+                self.document.root
+            );
+            return Err(Refusal::new(Reason::NotFound, detail));
+        };
+        if all[at].to.is_some_and(|to| to < day) {
+            return Err(conflict(format!("subscription {name} ended before {}; start a new subscription", day.date())));
+        }
+        let restart = named.get(current + 1).map(|next| all[*next].from);
+        match request {
+            SubscriptionRequest::Change(_, change) => self.change(at, change),
+            _ => self.end(at, day)?,
+        }
+        match restart.filter(|restart| *restart < self.end_of(&self.document.subscriptions[at])) {
+            Some(restart) => Err(conflict(format!(
+                "subscription {name} starts again on {0}, so it cannot run past that day; date the change {0} or later",
+                restart.date()
+            ))),
+            None => Ok(at),
+        }
+    }
+
+    /// The phases of a subscription. An invalid one has none.
+    pub fn phases(&self, subscription: &SubscriptionDocument) -> Vec<Phase<'c>> {
+        let ContractDocument { root, effective, .. } = &*self.document;
+        let empty = ContractDocument::empty(root, *effective, *effective);
+        let contract = Contract::read(&ContractDocument { subscriptions: vec![subscription.clone()], ..empty });
+        let plans = contract.iter().flat_map(Contract::plans);
+        plans.flat_map(|(compiled, plan)| timeline(plan, &compiled.span, self.catalogue, self.calendar)).collect()
+    }
+
+    /// The first day on which a subscription no longer runs.
+    pub fn end_of(&self, subscription: &SubscriptionDocument) -> Timestamp {
+        self.phases(subscription).last().map_or(subscription.from, |last| last.span.end())
+    }
+
+    /// `named` are the subscriptions that already have the id, oldest first.
+    fn start(&mut self, new: &SubscriptionDocument, named: &[usize]) -> Result<usize, Refusal> {
+        let all = &self.document.subscriptions;
+        let Some(&latest) = named.last() else { return Ok(self.push(new.clone())) };
+        let is_repeated = |at: &&usize| {
+            let known = &all[**at];
+            let start = if known.restarts.is_some() { restart_of(new, known.id.clone()) } else { new.clone() };
+            let is_same = start == SubscriptionDocument { to: None, changes: Vec::new(), ..known.clone() };
+            let is_cancelled = known.cancellation().is_some_and(|cancellation| cancellation.from <= new.from);
+            !is_cancelled && (is_same || known.to.is_none() && known.changes.contains(&reinstatement(new)))
+        };
+        if let Some(at) = named.iter().rfind(is_repeated) {
+            return Ok(*at);
+        }
+
+        let (known, end) = (&all[latest], self.end_of(&all[latest]));
+        if end <= new.from {
+            let number = known.id.rsplit_once('~').and_then(|(_, number)| number.parse::<u16>().ok()).unwrap_or(1);
+            let mut ids = (u32::from(number) + 1..).map(|number| format!("{}~{number}", new.id));
+            let id = ids.find(|id| all.iter().all(|other| other.id != *id)).expect("the numbers do not end");
+            return Ok(self.push(restart_of(new, id)));
+        }
+
+        // The period is already paid for, so the subscription continues instead of being charged again.
+        let is_ending = known.cancellation().map_or(known.to.is_some(), |cancellation| cancellation.from <= new.from);
+        if !is_ending || new.from < known.from {
+            return Err(conflict(format!(
+                "subscription {} already exists and started on {}; change that subscription, or use a different id",
+                new.id,
+                known.from.date()
+            )));
+        }
+        let account = known.account.as_ref().or(known.payer.as_ref()).unwrap_or(&self.document.root);
+        if new.account.as_ref().is_some_and(|new| new != account)
+            || new.at_once && !known.at_once
+            || new.trial_until.is_some_and(|day| Some(day) != known.trial_until)
+        {
+            return Err(conflict(format!(
+                "subscription {} runs until {} with another `account`, `at_once` or `trial_until`; omit that field, or \
+                 start the subscription on that day",
+                new.id,
+                end.date()
+            )));
+        }
+        self.document.subscriptions[latest].to = None;
+        self.change(latest, &reinstatement(new));
+        Ok(latest)
+    }
+
+    fn push(&mut self, subscription: SubscriptionDocument) -> usize {
+        self.document.subscriptions.push(subscription);
+        self.document.subscriptions.len() - 1
+    }
+
+    fn change(&mut self, at: usize, change: &ChangeDocument) {
+        let changes = &mut self.document.subscriptions[at].changes;
+        let position = changes.partition_point(|known| known.from <= change.from);
+        let is_busy_day = position >= DAILY_CHANGES_KEPT && changes[position - DAILY_CHANGES_KEPT].from == change.from;
+        if is_busy_day && overrides(change, &changes[position - 1]) {
+            changes[position - 1] = change.clone();
+            return;
+        }
+        changes.insert(position, change.clone());
+
+        // Changes that were scheduled for after the end must not block a cancellation.
+        if change.status == Some(Cancelled) && position + 1 < changes.len() {
+            let scheduled = changes.split_off(position + 1);
+            let end = self.end_of(&self.document.subscriptions[at]);
+            self.document.subscriptions[at].changes.extend(scheduled.into_iter().filter(|later| later.from < end));
+        }
+    }
+
+    fn end(&mut self, at: usize, day: Timestamp) -> Result<(), Refusal> {
+        let subscription = &mut self.document.subscriptions[at];
+        if day <= subscription.from {
+            let detail = format!(
+                "subscription {} starts on {} and must last at least one day; set --from to a later day to end the \
+                 subscription, then issue a credit note to cancel its charges",
+                subscription.id,
+                subscription.from.date()
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        subscription.to = Some(day);
+        Ok(())
+    }
+}
+
+/// A returning customer gets a second trial only if the request asks for one.
+fn restart_of(new: &SubscriptionDocument, id: String) -> SubscriptionDocument {
+    let (restarts, trial_until) = (Some(new.id.clone()), new.trial_until.or(Some(new.from)));
+    SubscriptionDocument { id, restarts, trial_until, ..new.clone() }
+}
+
+fn reinstatement(new: &SubscriptionDocument) -> ChangeDocument {
+    let (plan, seats) = (new.plan.clone(), new.seats.clone());
+    ChangeDocument { from: new.from, plan, seats, status: Some(Reinstated), settle: None }
+}
+
+fn overrides(later: &ChangeDocument, earlier: &ChangeDocument) -> bool {
+    let fields =
+        |change: &ChangeDocument| (change.plan.is_some(), change.seats.is_some(), change.settle, change.status);
+    later.status.is_none() && fields(later) == fields(earlier)
+}
+
+fn conflict(detail: String) -> Refusal {
+    Refusal::new(Reason::VersionConflict, detail)
+}

@@ -1,0 +1,85 @@
+//! Decides whether a prepayment is due for an automatic top-up.
+
+use super::proposal::Proposal;
+use crate::base::refusal::{Reason, Refusal};
+use crate::billing::body::bill::BillBody;
+use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::contract::changes::request::ChangeRequest;
+use crate::contract::grant_request::GrantRequest;
+use crate::contract::terms::Mechanism;
+use crate::machine::command::Command;
+use crate::machine::customers::amendment::document_of;
+use crate::machine::invoicing::fold_source::FoldSource;
+use crate::machine::invoicing::wallets::Wallets;
+use crate::machine::query::View;
+use crate::machine::receivables::bookkeeping::Bookkeeper;
+use crate::machine::state::Blobs;
+
+impl View {
+    /// The command for a customer's next automatic top-up, if one is due. `source` is its current cycle, and
+    /// `documents` are those of its open cycles.
+    #[doc(hidden)]
+    pub fn top_up_command(
+        &self,
+        (source, documents): (&FoldSource, &[BillBody]),
+        cluster: u128,
+        blobs: &dyn Blobs,
+    ) -> Result<Option<Command>, Refusal> {
+        let Some((mut proposal, after_payment)) = self.propose_top_up(source, documents, blobs)? else {
+            return Ok(None);
+        };
+        // Another top-up may have refilled the balance.
+        proposal.require_same_contract();
+        if !after_payment {
+            return Ok(proposal.command());
+        }
+
+        let (root, (payer, purchase)) =
+            (source.hierarchy.root.clone(), self.top_up_purchase(proposal, documents, blobs)?);
+        let data = self.slot_of_root(&root)?;
+        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs, now: self.stamp, cluster };
+        let key = (data.root_number(&root)?, payer.clone());
+        let may_buy = keeper.session(data, &key, &source.catalogue).may_buy_automatically(&purchase);
+        let action = SlotAction::Payer { root, payer, action: PayerAction::Buy(purchase.into()) };
+        Ok(may_buy.then(|| Command::Books(Box::new(BooksCommand { slot: data.slot, cluster, action }))))
+    }
+
+    /// The top-up that is due, and whether it waits for its payment.
+    pub(super) fn propose_top_up(
+        &self,
+        source: &FoldSource,
+        documents: &[BillBody],
+        blobs: &dyn Blobs,
+    ) -> Result<Option<(Proposal, bool)>, Refusal> {
+        let (root, cycle) = (&source.hierarchy.root, source.cycle);
+        let row = self.root_row(root)?;
+        let top_ups =
+            row.contract_at(cycle).and_then(document_of).map(|terms| terms.grants.top_ups).unwrap_or_default();
+        let wallets = Wallets::at(source, documents, self.stamp)
+            .map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
+        let now = source.hierarchy.calendar.local(self.stamp);
+
+        for clause in source.contract.iter().flat_map(|terms| &terms.contract.clauses) {
+            let Mechanism::Prepayment(prepayment) = &clause.mechanism else { continue };
+            let applies = clause.is_in_force(cycle) && clause.days.iter().all(|days| now < days.end());
+            let Some(rule) = prepayment.auto_top_up.as_ref().filter(|_| applies) else { continue };
+            let id = clause.id.as_str();
+            let made =
+                top_ups.iter().filter(|top_up| top_up.prepayment == id && top_up.automatic == Some(cycle)).count();
+            if made >= rule.limit as usize || wallets.left(clause) >= Some(rule.below) {
+                continue;
+            }
+
+            let is_free =
+                |name: &String| top_ups.iter().all(|top_up| top_up.id != *name) && !row.past_grants.has_top_up(name);
+            let name = (made + 1..).map(|number| format!("auto-{cycle}-{number}")).find(is_free);
+            let (id, prepayment) = (name.expect("the numbers do not end"), Some(id.to_owned()));
+            let request = GrantRequest::TopUp { id, prepayment, amount: rule.amount, is_automatic: true };
+            return Ok(Some((
+                self.propose(root, (ChangeRequest::Grant(request), documents), cycle, blobs)?,
+                rule.after_payment,
+            )));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,127 @@
+//! Applies a change to a customer, with its event and its audit record.
+
+use std::sync::Arc;
+
+use super::revision::{Reviser, Revision, newest_catalogue};
+use crate::base::id::{AccountId, Currency};
+use crate::base::refusal::Refusal;
+use crate::base::time::{CycleId, Timestamp};
+use crate::base::work::{APPLY_STEPS_MAX, Work};
+use crate::books::day::Day;
+use crate::books::notify::event::EventKind;
+use crate::books::payer::Purchase;
+use crate::contract::changes::request::{ChangeRequest, CustomerChange};
+use crate::contract::grant_request::{Benefit, GrantRequest};
+use crate::machine::command::{Done, Effect};
+use crate::machine::customers::catalogues::check_not_pending;
+use crate::machine::invoicing::history::emit;
+use crate::machine::state::State;
+use crate::placement::slot_of;
+
+impl State {
+    pub(in crate::machine) fn change_customer(
+        &mut self,
+        change: &CustomerChange,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        if let Some((name, _)) = self.newest_catalogue(&change.root) {
+            check_not_pending(&self.pending, name, CycleId::LAST, self.stamp)?;
+        }
+        self.make_change(change, effects)
+    }
+
+    /// Makes a change whose payment has arrived. Only another change to the same subscription can overtake it.
+    pub(in crate::machine) fn make_paid_change(
+        &mut self,
+        mut change: CustomerChange,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        (change.conditions.open_bills, change.conditions.contract) = (None, None);
+        self.make_change(&change, effects)
+    }
+
+    fn make_change(&mut self, change: &CustomerChange, effects: &mut Vec<Effect>) -> Result<Done, Refusal> {
+        let (root, stamp) = (&change.root, self.stamp);
+        let (live, number) = self.root_mut(root)?;
+        let (revision, currency) = {
+            let row = &live.data.roots.row(number).clone();
+            let catalogue_of = &|cycle| self.catalogue_of(&row.hierarchy.catalogue, root, cycle);
+            let reviser = Reviser { row, change, catalogue_of, machine: self.machine };
+            (reviser.revise(&Work::trusting(APPLY_STEPS_MAX))?, newest_catalogue(catalogue_of)?.currency)
+        };
+        let Some(effective) = revision.effective else { return Ok(Done::Unchanged) };
+
+        // Nothing is rejected from here on.
+        event_of(change, &revision, (effective, currency)).into_iter().for_each(|event| self.tell(root, event));
+        let row = self.root_mut(root)?.0.row_mut(number);
+        let (checked_on, today) = (row.purchases_checked_on(stamp), row.hierarchy.calendar.local(stamp));
+        for (draft, (version, _)) in revision.drafts.iter().zip(&revision.versions) {
+            if draft.after != draft.before {
+                row.add_version(version.clone());
+            }
+        }
+        row.past_grants.extend(&revision.past_grants);
+        let had_failed = !row.cycles.unbillable.is_empty();
+        Arc::make_mut(&mut row.cycles).retry_unbillable();
+
+        // A new contract version makes a purchase run due, unless the change has left nothing for it.
+        let needs_run = match (&change.request, change.top_up()) {
+            (ChangeRequest::Subscription(_), _) => {
+                let mut plans = revision.versions[0].1.plans();
+                effective <= today && plans.any(|(plan, _)| plan.at_once && plan.id.as_str() == revision.subject)
+            }
+            (_, Some((_, amount))) => self.invoice_top_up(change, amount, effects).is_none(),
+            _ => false,
+        };
+        if let Some(day) = checked_on.filter(|_| !needs_run && !had_failed) {
+            self.root_mut(root)?.0.row_mut(number).set_purchases_checked(day, stamp);
+        }
+        Ok(Done::Changed)
+    }
+
+    /// Adds a call to the audit log of the customer's slot, unless it has changed nothing.
+    pub(in crate::machine) fn record_call(
+        &mut self,
+        root: &AccountId,
+        record: &str,
+        done: &Done,
+        effects: &mut Vec<Effect>,
+    ) {
+        match done {
+            Done::Enrolled { same, refused } if same.is_empty() && refused.is_empty() => {
+                self.tell(root, EventKind::SignUp)
+            }
+            Done::Enrolled { .. } | Done::Unchanged => return,
+            _ => {}
+        }
+        let (slot, at) = (slot_of(root.as_str()), self.stamp);
+        if let Some(live) = &mut self.slots[usize::from(slot.0)] {
+            live.thaw();
+            live.data.books_mut().audit.push(slot, at, record, |page| emit(slot, at.cycle(), page, effects));
+        }
+    }
+}
+
+fn event_of(
+    change: &CustomerChange,
+    revision: &Revision,
+    (effective, currency): (Timestamp, Currency),
+) -> Option<EventKind> {
+    let (action, amount) = match &change.request {
+        ChangeRequest::Subscription(request) => {
+            let ((action, due, currency), id) = (change.quote.clone()?, request.target().0.into());
+            return Some(EventKind::Subscription { id, action, from: Day::of(effective), due, currency });
+        }
+        ChangeRequest::Grant(GrantRequest::Clause(grant)) => match grant.benefit {
+            Benefit::Credit(amount, _) => ("credit", Some(amount)),
+            Benefit::AmountOff(amount) => ("coupon", Some(amount)),
+            Benefit::PercentOff(_) => ("coupon", None),
+        },
+        ChangeRequest::Grant(GrantRequest::TopUp { amount, .. }) => (Purchase::TOP_UP, Some(*amount)),
+        ChangeRequest::Grant(GrantRequest::AutoTopUp { rule: Some(_), .. }) => ("set_auto_top_up", None),
+        ChangeRequest::Grant(GrantRequest::AutoTopUp { rule: None, .. }) => ("stop_auto_top_up", None),
+        ChangeRequest::EndGrant { .. } => ("end", None),
+    };
+    let id = change.top_up().map_or(revision.subject.as_str(), |(id, _)| id).into();
+    Some(EventKind::Grant { id, action: action.into(), amount: amount.map(|amount| (amount, currency)) })
+}

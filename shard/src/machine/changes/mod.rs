@@ -1,0 +1,18 @@
+//! Applies subscription changes, grants and top-ups, each as one log entry.
+
+mod auto_top_up;
+mod execution;
+pub mod proposal;
+mod purchases;
+mod revision;
+mod top_up_invoice;
+mod v2;
+
+#[cfg(test)]
+mod grants_test;
+#[cfg(test)]
+mod histories_test;
+#[cfg(test)]
+mod packing_test;
+#[cfg(test)]
+mod subscriptions_test;

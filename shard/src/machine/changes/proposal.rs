@@ -1,0 +1,235 @@
+//! Checks a change against a view of the customer, and turns it into a command.
+
+use std::sync::Arc;
+
+use super::revision::{Draft, Reviser, Revision, newest_catalogue, without_paths};
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::Money;
+use crate::base::problem::Problem;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::base::work::{CHECK_STEPS_MAX, Work};
+use crate::billing::body::bill::BillBody;
+use crate::billing::open_items::invoiced::invoiced_amounts;
+use crate::books::day::Day;
+use crate::books::payer::Purchase;
+use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, SubscriptionRequest};
+use crate::contract::document::{ChangeDocument, ContractDocument};
+use crate::contract::terms::{Clause, Contract, Mechanism};
+use crate::machine::command::Command;
+use crate::machine::customers::amendment::{NO_CONTRACT, course, document_of};
+use crate::machine::customers::timing_warnings::{
+    early_coupon, first_paid_cycle, other_months, still_cancelled, warning,
+};
+use crate::machine::query::View;
+use crate::machine::state::{Blobs, ContractVersion, RootRow, governing};
+use crate::pricing::catalogue::Catalogue;
+
+/// The size of a short clause, top-up or subscription change.
+const CONTRACT_ITEM_BYTES: usize = 50;
+
+/// A change that the shard will accept, unless the customer changes first.
+pub struct Proposal {
+    pub(super) change: CustomerChange,
+    pub(super) revision: Revision,
+    /// Before machine version 3, the hash of the contract version that the change replaces as a whole.
+    pub(super) replaces: Option<Hash>,
+    pub warnings: Vec<Problem>,
+}
+
+impl View {
+    /// Prepares a change in the `current` cycle. A grant must not rewrite the `documents` of the open cycles.
+    #[doc(hidden)]
+    pub fn propose(
+        &self,
+        root: &AccountId,
+        (request, documents): (ChangeRequest, &[BillBody]),
+        current: CycleId,
+        blobs: &dyn Blobs,
+    ) -> Result<Proposal, Refusal> {
+        let (row, is_upgraded) = (&*self.root_row(root)?, self.machine >= THIRD_MACHINE);
+        row.check_not_halted()?;
+        let needs_invoices = is_upgraded && matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
+        let mut change = CustomerChange {
+            root: root.clone(),
+            request,
+            cycle: current.max(row.cycles.open),
+            invoiced: if needs_invoices { invoiced_amounts(documents) } else { Vec::new() },
+            quote: None,
+            conditions: Conditions::default(),
+        };
+        let catalogue_of = &self.catalogue_lookup(row, blobs);
+        let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine };
+        let revision = reviser.revise(&Work::checking(CHECK_STEPS_MAX))?;
+        if !is_upgraded {
+            reviser.check_whole_contract(&revision)?;
+        }
+        change.conditions = Conditions { contract: None, ..revision.conditions };
+        let replaces = (!is_upgraded).then(|| row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash));
+        let mut proposal = Proposal { change, revision, replaces, warnings: Vec::new() };
+        proposal.warnings = proposal.find_warnings(row, &*newest_catalogue(catalogue_of)?);
+        Ok(proposal)
+    }
+
+    /// Roughly how many accounts, series and contract items a change of a customer has to read.
+    #[doc(hidden)]
+    pub fn change_size(&self, root: &AccountId) -> usize {
+        self.root_row(root).map_or(0, |row| {
+            let bytes: usize = row.versions_from(row.cycles.open).iter().map(|version| version.document.len()).sum();
+            row.hierarchy.accounts().len() + row.series as usize + bytes / CONTRACT_ITEM_BYTES
+        })
+    }
+
+    /// An upper bound on the time buckets and observations that a customer's series have in one cycle.
+    #[doc(hidden)]
+    pub fn stored_values(&self, root: &AccountId) -> usize {
+        let (Ok(slot), Ok(root)) = (self.slot_of_root(root), self.root(root)) else { return 0 };
+        let shortest = slot.meters.iter().filter_map(|meter| meter.bucket.length()).min();
+        root.series() as usize * shortest.map_or(0, |length| 31 * DAY / length) as usize
+            + slot.counters.observations.len()
+    }
+
+    /// The cycle in which the coupon with this id starts if it waits for the customer's first charge.
+    #[doc(hidden)]
+    pub fn first_charge(&self, root: &AccountId, id: &str, blobs: &dyn Blobs) -> Result<CycleId, Refusal> {
+        let row = self.root_row(root)?;
+        let newest = row.contracts.last();
+        if let Some(first) = newest.and_then(|version| document_of(version)?.granted(id)?.heading().effective) {
+            return Ok(first.first());
+        }
+        let catalogue = newest_catalogue(&self.catalogue_lookup(&row, blobs))?;
+        let (terms, contract) = ((&*catalogue, &row.hierarchy.calendar), newest.map(ContractVersion::compile));
+        contract.transpose()?.and_then(|contract| first_paid_cycle(&contract, terms, row.cycles.open)).ok_or_else(
+            || {
+                let detail = format!(
+                    "customer '{root}' has no paid plan, so the date of its first charge is not known; start the \
+                 subscription first, or set `effective` to a billing cycle"
+                );
+                Refusal::new(Reason::InvalidValue, detail)
+            },
+        )
+    }
+
+    pub(in crate::machine) fn catalogue_lookup(
+        &self,
+        row: &RootRow,
+        blobs: &dyn Blobs,
+    ) -> impl Fn(CycleId) -> Option<Arc<Catalogue>> {
+        let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
+        move |cycle| blobs.catalogue(&governing(versions, &row.hierarchy.root, cycle)?.hash)
+    }
+}
+
+impl Proposal {
+    /// The first day that differs. `None` if the change was already made.
+    pub fn effective(&self) -> Option<Timestamp> {
+        self.revision.effective
+    }
+
+    /// The id of the clause or the subscription concerned.
+    pub fn subject(&self) -> &str {
+        &self.revision.subject
+    }
+
+    /// The canonical contract of the change's cycle, after the change.
+    pub fn document(&self) -> &[u8] {
+        &self.revision.versions[0].0.document
+    }
+
+    /// The newest contract version that has the subscription concerned, after the change.
+    pub fn contract(&self) -> &Contract {
+        let has_it = |contract: &Contract| contract.plans().any(|(plan, _)| plan.id.as_str() == self.subject());
+        let versions = &self.revision.versions;
+        &versions.iter().rfind(|(_, contract)| has_it(contract)).unwrap_or(&versions[0]).1
+    }
+
+    /// The clause of a grant after the change, unless it was removed.
+    pub fn clause(&self) -> Option<&Clause> {
+        let mut clauses = self.revision.versions.iter().flat_map(|(_, contract)| &contract.clauses);
+        clauses.find(|clause| clause.id.as_str() == self.subject())
+    }
+
+    /// Sets the name and the price that the change's event and its payment get.
+    pub fn set_quote(&mut self, action: &str, due: Money, currency: Currency) {
+        self.change.quote = Some((action.into(), due, currency));
+    }
+
+    /// Makes any other change of the contract a conflict, because it could change the price.
+    pub fn require_same_contract(&mut self) {
+        self.change.conditions = self.revision.conditions;
+    }
+
+    /// The command that makes the change. `None` if it was already made.
+    pub fn command(&self) -> Option<Command> {
+        self.effective()?;
+        let Some(replaces) = self.replaces else { return Some(Command::ChangeCustomer(self.change.clone().into())) };
+        let event = self.purchase().map(|purchase| Box::new(purchase.event()));
+        Some(Command::AmendContract { document: self.document().to_vec(), replaces, event })
+    }
+
+    /// The change as a purchase that waits for its payment. It needs a quote.
+    pub fn purchase(&self) -> Option<Purchase> {
+        let ((action, due, currency), from) = (self.change.quote.clone()?, Day::of(self.effective()?));
+        let id = match &self.change.request {
+            ChangeRequest::Subscription(request) => request.target().0,
+            _ => self.change.top_up()?.0,
+        };
+        let contract = self.replaces.map_or_else(|| self.change.to_json(), |_| self.document().to_vec());
+        Some(Purchase {
+            id: id.into(),
+            action,
+            from,
+            due,
+            currency,
+            contract,
+            replaces: self.replaces.unwrap_or_default(),
+        })
+    }
+
+    /// Only the warnings that the change causes are reported.
+    fn find_warnings(&self, row: &RootRow, catalogue: &Catalogue) -> Vec<Problem> {
+        let (Draft { before, after, .. }, contract) = (&self.revision.drafts[0], &*self.revision.versions[0].1);
+        let check = |document: &ContractDocument| without_paths(document.check(Some(catalogue), Some(&row.hierarchy)));
+        let mut warnings = if self.change.top_up().is_some() { Vec::new() } else { check(after) };
+        if !warnings.is_empty() {
+            let known = check(before);
+            warnings.retain(|problem| !known.contains(problem));
+        }
+
+        let (id, terms) = (self.subject(), (catalogue, &row.hierarchy.calendar));
+        match &self.change.request {
+            ChangeRequest::Subscription(request) => {
+                let earlier = Contract::read(before).ok();
+                let [old, new] = [earlier.as_ref(), Some(contract)].map(|terms| course(terms, id, catalogue, row).1);
+                warnings.extend(other_months(&old, &new, terms));
+                match request {
+                    SubscriptionRequest::Start(_)
+                    | SubscriptionRequest::Change(_, ChangeDocument { status: None, .. }) => {
+                        warnings.extend(still_cancelled(contract, id, &new))
+                    }
+                    _ => warnings.extend(self.dropped_change()),
+                }
+            }
+            ChangeRequest::Grant(_) if self.effective().is_some() => {
+                let is_coupon =
+                    |clause: &&Clause| matches!(clause.mechanism, Mechanism::Percent(_) | Mechanism::FixedDiscount(_));
+                warnings
+                    .extend(self.clause().filter(is_coupon).and_then(|coupon| early_coupon(coupon, contract, terms)));
+            }
+            _ => {}
+        }
+        warnings
+    }
+
+    fn dropped_change(&self) -> Option<Problem> {
+        let (Draft { before, after, .. }, id) = (self.revision.drafts.last()?, self.subject());
+        let [was, is] = [before, after].map(|document| {
+            Some(document.subscriptions.iter().find(|subscription| subscription.id == id)?.changes.last()?.from)
+        });
+        let day = was.filter(|_| was > is)?.date();
+        let message = format!("subscription {id} now ends before its change on {day}, so that change is dropped");
+        Some(warning(message, "if you reinstate the subscription, schedule the change again"))
+    }
+}

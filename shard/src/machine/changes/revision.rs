@@ -1,0 +1,307 @@
+//! Computes the contract versions that a change gives a customer. A change applies to the version that governs its
+//! cycle and to every scheduled version. The node's preview and the state machine both use this one function.
+
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::problem::Problem;
+use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::time::{CycleId, Timestamp};
+use crate::base::work::Work;
+use crate::billing::invoicing::kind::Cause;
+use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, SubscriptionRequest};
+use crate::contract::changes::subscription_edits::SubscriptionEditor;
+use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
+use crate::contract::grant_request::GrantRequest;
+use crate::contract::past_grants::GrantKey;
+use crate::contract::terms::Contract;
+use crate::contract::timeline::first_difference;
+use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size, document_of};
+use crate::machine::customers::etags::mismatch;
+use crate::machine::customers::versions::check_balances;
+use crate::machine::state::{ContractVersion, RootRow};
+use crate::pricing::catalogue::Catalogue;
+
+/// A customer with fewer balances and clauses is far from the limit on balances.
+const BALANCES_UNCHECKED: usize = 100;
+
+/// One contract version before and after a change.
+pub(super) struct Draft {
+    /// The first cycle that the changed version governs.
+    effective: CycleId,
+    pub before: ContractDocument,
+    pub after: ContractDocument,
+}
+
+/// The result of a change.
+#[derive(Default)]
+pub(super) struct Revision {
+    /// The version that governs the change's cycle, followed by the scheduled ones.
+    pub drafts: Vec<Draft>,
+    /// The stored and the compiled form of each draft after the change.
+    pub versions: Vec<(ContractVersion, Arc<Contract>)>,
+    /// The id of the clause or the subscription concerned.
+    pub subject: String,
+    /// The first day that differs. `None` if the change was already made.
+    pub effective: Option<Timestamp>,
+    pub past_grants: Vec<GrantKey>,
+    /// The conditions that hold before the change.
+    pub conditions: Conditions,
+}
+
+/// The inputs of a change.
+pub(super) struct Reviser<'a> {
+    pub row: &'a RootRow,
+    pub change: &'a CustomerChange,
+    pub catalogue_of: CatalogueOf<'a>,
+    pub machine: u32,
+}
+
+impl Reviser<'_> {
+    pub fn revise(&self, work: &Work) -> Result<Revision, Refusal> {
+        let (row, catalogue) = (self.row, newest_catalogue(self.catalogue_of)?);
+        let mut revision = Revision { drafts: self.drafts()?, ..Revision::default() };
+        revision.conditions = self.check_conditions(&revision.drafts[0].before)?;
+        match &self.change.request {
+            ChangeRequest::Subscription(request) => self.change_subscription(request, &catalogue, &mut revision)?,
+            ChangeRequest::Grant(request) => self.grant(request, &catalogue, &mut revision)?,
+            ChangeRequest::EndGrant { id, until } => {
+                self.end_grant(id, until.unwrap_or(self.change.cycle.next()), &mut revision)?
+            }
+        }
+
+        for Draft { effective, before, after } in &mut revision.drafts {
+            let has_new_clause = after.clauses.len() > before.clauses.len();
+            if after != before && self.machine >= THIRD_MACHINE {
+                revision.past_grants.extend(after.shorten_grants(row.cycles.open));
+            }
+            let json = after.canonical();
+            let contract = match self.only_ends() && revision.effective.is_some() {
+                // No limit and no newer catalogue may keep a customer from leaving.
+                true => Contract::read(after),
+                false => {
+                    check_size(&json)?;
+                    Contract::without_hash(after, Some(&catalogue), Some(&row.hierarchy), work)
+                }
+            };
+            let contract = contract.map_err(|problems| refusal_of(&without_paths(problems)))?;
+            let balances = row.cycles.balances.len() + contract.clauses.len() * row.hierarchy.payers().len();
+            if has_new_clause && balances > BALANCES_UNCHECKED {
+                check_balances(row, row.hierarchy.payers(), Some(&contract))?;
+            }
+            let version = ContractVersion { is_amendment: true, ..ContractVersion::new(*effective, &json, &contract) };
+            let contract = Contract { hash: version.hash, ..contract };
+            revision.versions.push((version, Arc::new(contract)));
+        }
+        Ok(revision)
+    }
+
+    /// The first cycle that the change applies to.
+    pub fn first_cycle(&self) -> CycleId {
+        match &self.change.request {
+            ChangeRequest::Subscription(request) => self.row.hierarchy.calendar.cycle_of(request.target().1),
+            ChangeRequest::Grant(GrantRequest::Clause(grant)) => grant.effective.unwrap_or(self.change.cycle),
+            ChangeRequest::Grant(_) => self.change.cycle,
+            ChangeRequest::EndGrant { .. } => self.row.cycles.open,
+        }
+    }
+
+    fn only_ends(&self) -> bool {
+        match &self.change.request {
+            ChangeRequest::Subscription(SubscriptionRequest::Change(_, change)) => {
+                change.status == Some(SubscriptionStatus::Cancelled) && change.plan.is_none() && change.seats.is_none()
+            }
+            ChangeRequest::Subscription(SubscriptionRequest::End(..)) | ChangeRequest::EndGrant { .. } => true,
+            _ => false,
+        }
+    }
+
+    fn drafts(&self) -> Result<Vec<Draft>, Refusal> {
+        let (row, open) = (self.row, self.row.cycles.open);
+        let first = self.first_cycle().max(open);
+        let draft = |effective: CycleId, before: ContractDocument| Draft {
+            effective: effective.max(open),
+            after: before.clone(),
+            before,
+        };
+        let mut drafts = Vec::new();
+        if row.contracts.first().is_none_or(|oldest| oldest.effective > first) {
+            drafts.push(draft(open, ContractDocument::empty(&row.hierarchy.root, open, row.cycles.first)));
+        }
+        for version in row.versions_from(first) {
+            let unreadable = || Refusal::new(Reason::InvalidDocument, "a stored contract version cannot be read");
+            drafts.push(draft(version.effective, document_of(version).ok_or_else(unreadable)?));
+        }
+        Ok(drafts)
+    }
+
+    /// Returns the conditions that a change of this kind would get now.
+    fn check_conditions(&self, governing: &ContractDocument) -> Result<Conditions, Refusal> {
+        let (row, cycles, expected) = (self.row, &self.row.cycles, self.change.conditions);
+        let contract = Some(row.contracts.last().map_or(0, |newest| xxh3_64(&newest.hash)));
+        let current = if let ChangeRequest::Subscription(request) = &self.change.request {
+            let named = governing.subscriptions.iter().filter(|known| known.is_called(request.target().0));
+            let json = serde_json::to_vec(&Vec::from_iter(named)).expect("a subscription serializes");
+            Conditions { open_bills: None, subscription: Some(xxh3_64(&json)), contract }
+        } else {
+            // A grant might miss all bills, or rewrite a new one. No grant pays for a top-up.
+            let runs = cycles.off_cycle.iter().map(|bills| &bills.run).filter(|run| run.cause != Cause::TopUp);
+            let runs = runs.chain(&cycles.run).filter(|run| run.cycle >= cycles.open).count();
+            let state = format!("{}/{}/{runs}", cycles.open, cycles.ends_on.map_or(0, |day| day.0));
+            Conditions { open_bills: Some(xxh3_64(state.as_bytes())), subscription: None, contract }
+        };
+        let fields = |conditions: Conditions| [conditions.open_bills, conditions.subscription, conditions.contract];
+        let mut pairs = fields(expected).into_iter().zip(fields(current));
+        match pairs.all(|(expected, current)| expected.is_none() || expected == current) {
+            true => Ok(current),
+            false => Err(mismatch(&format!("customer '{}'", row.hierarchy.root))),
+        }
+    }
+
+    fn change_subscription(
+        &self,
+        request: &SubscriptionRequest,
+        catalogue: &Catalogue,
+        revision: &mut Revision,
+    ) -> Result<(), Refusal> {
+        let (calendar, (name, day)) = (&self.row.hierarchy.calendar, request.target());
+        let (mut named, mut contract_end) = (Vec::<SubscriptionDocument>::new(), None);
+        for (position, Draft { effective, before, after }) in revision.drafts.iter_mut().enumerate() {
+            // A subscription ends with its contract, unless the next one lists it.
+            let is_listed = |earlier: &SubscriptionDocument| {
+                before.subscriptions.iter().any(|listed| (&listed.id, listed.from) == (&earlier.id, earlier.from))
+            };
+            if contract_end.is_some_and(|end| end <= *effective) && !named.iter().any(is_listed) {
+                break;
+            }
+            contract_end = before.until;
+
+            // A scheduled version may omit a subscription that would have ended by then.
+            named.retain(|earlier| before.subscriptions.iter().all(|listed| listed.id != earlier.id));
+            after.subscriptions.append(&mut named);
+            named.extend(after.subscriptions.iter().filter(|known| known.is_called(name)).cloned());
+
+            let mut editor = SubscriptionEditor { document: after, catalogue, calendar };
+            let at = editor.apply(request)?;
+            let changed = &editor.document.subscriptions[at];
+            let phases = named.iter().find(|known| known.id == changed.id).map(|known| editor.phases(known));
+            let differs = first_difference(&phases.unwrap_or_default(), &editor.phases(changed));
+            revision.effective = revision.effective.into_iter().chain(differs).min();
+            if position == 0 {
+                revision.subject = changed.id.clone();
+                self.check_date(before, &format!("subscription {name} cannot change on {}", day.date()), day)?;
+            }
+        }
+
+        let plan = match request {
+            SubscriptionRequest::Start(new) => new.plan.as_ref(),
+            SubscriptionRequest::Change(_, change) => change.plan.as_ref(),
+            SubscriptionRequest::End(..) => None,
+        };
+        let known_plan = plan.filter(|plan| !catalogue.plan(plan).is_empty());
+        known_plan.map_or(Ok(()), |plan| check_offered(plan, self.first_cycle(), self.catalogue_of))
+    }
+
+    fn grant(&self, request: &GrantRequest, catalogue: &Catalogue, revision: &mut Revision) -> Result<(), Refusal> {
+        let (row, cycles, first) = (self.row, &self.row.cycles, self.first_cycle());
+        let (draft, scheduled) = revision.drafts.split_first_mut().expect("there is always a draft");
+
+        // A grant with the id of a shared clause would replace that clause.
+        let clauses = row.clauses_with(&draft.before, first.max(draft.effective), catalogue)?;
+        revision.subject = request.add_to(&mut draft.after, (&clauses, &row.past_grants), self.change.cycle)?;
+        let id = revision.subject.as_str();
+        if draft.after == draft.before {
+            return Ok(());
+        }
+        let start = *revision.effective.insert(row.hierarchy.calendar.start(first));
+        self.check_date(&draft.before, &format!("the grant cannot start in {first}"), start)?;
+        if draft.after.clauses.len() > draft.before.clauses.len() && cycles.balances.keys().any(|key| *key.of == *id) {
+            let detail = format!("an earlier clause with the id {id} has left a balance; use a different id");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
+        let (grant, invoiced) = ((id, self.change.top_up().map(|(id, _)| id)), &self.change.invoiced);
+        draft.after.grants.record_invoiced(grant, invoiced, cycles.open);
+        for later in scheduled {
+            if request.carry_to(&mut later.after, (&draft.after, id))? {
+                later.after.grants.record_invoiced(grant, invoiced, cycles.open);
+            }
+        }
+        Ok(())
+    }
+
+    fn end_grant(&self, id: &str, until: CycleId, revision: &mut Revision) -> Result<(), Refusal> {
+        let row = self.row;
+        revision.subject = id.to_owned();
+        for draft in &mut revision.drafts {
+            revision.past_grants.extend(draft.after.end_grant(id, until)?);
+        }
+        if revision.past_grants.is_empty() && !row.past_grants.has_clause(id) {
+            let detail = format!(
+                "customer '{}' has no credit or coupon '{id:.128}' that a call has granted; check the id, or end the \
+                 clause in its contract file",
+                row.hierarchy.root
+            );
+            return Err(Refusal::new(Reason::NotFound, detail));
+        }
+        if revision.drafts.iter().all(|draft| draft.after == draft.before) {
+            return Ok(());
+        }
+
+        // Each further bill rates its cycle again, and would take back what an invoice has granted.
+        let runs = row.cycles.off_cycle.iter().map(|bills| &bills.run).chain(&row.cycles.run);
+        let mut rated = runs.filter(|run| run.cycle >= until && run.cause.rates_cycle() && run.cause != Cause::TopUp);
+        let billed = rated.rfind(|run| {
+            let version = row.contracts.iter().rfind(|known| run.inputs.contract == Some((known.version, known.hash)));
+            let clauses = version.and_then(|version| version.compile().ok()).map(|contract| contract.clauses);
+            clauses.iter().flatten().any(|clause| clause.id.as_str() == id && clause.is_in_force(run.cycle))
+        });
+        let earliest = billed.map_or(CycleId::FIRST, |run| run.cycle.next()).max(row.cycles.open);
+        if until < earliest {
+            let detail = format!(
+                "grant {id} cannot end before {until}, because {} is closed or has a bill with the grant; set `until` \
+                 to {earliest} or later",
+                earliest.previous()
+            );
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+        }
+        revision.effective = Some(row.hierarchy.calendar.start(until));
+        Ok(())
+    }
+
+    /// A change starts in an open cycle, before the customer and its contract end.
+    fn check_date(&self, contract: &ContractDocument, problem: &str, day: Timestamp) -> Result<(), Refusal> {
+        let (hierarchy, open, cycle) = (&self.row.hierarchy, self.row.cycles.open, self.first_cycle());
+        let is_grant = matches!(self.change.request, ChangeRequest::Grant(_));
+        hierarchy.check_before_end(if is_grant { "the grant" } else { "the change" }, day)?;
+        if cycle < open {
+            let next = match is_grant {
+                true => format!("set `effective` to {open} or later"),
+                false => format!("the earliest possible day is {}", hierarchy.calendar.start(open).date()),
+            };
+            return Err(Refusal::new(
+                Reason::EffectiveTooEarly,
+                format!("{problem}, because {cycle} is not open; {next}"),
+            ));
+        }
+        contract.until.filter(|until| *until <= cycle).map_or(Ok(()), |until| {
+            let root = &hierarchy.root;
+            let detail =
+                format!("the contract of customer '{root}' ends before cycle {until}; apply a new contract first");
+            Err(Refusal::new(Reason::VersionConflict, detail))
+        })
+    }
+}
+
+pub(super) fn newest_catalogue(catalogue_of: CatalogueOf<'_>) -> Result<Arc<Catalogue>, Refusal> {
+    catalogue_of(CycleId::LAST).ok_or_else(|| {
+        Refusal::new(Reason::CatalogueChanging, "this node has not received the catalogue yet; try again")
+    })
+}
+
+/// The sender of a request has no document in which to look a path up.
+pub(super) fn without_paths(problems: Vec<Problem>) -> Vec<Problem> {
+    problems.into_iter().map(|problem| Problem { path: Vec::new(), ..problem }).collect()
+}

@@ -1,0 +1,154 @@
+//! Prices a top-up, and issues its invoice in the log entry that adds it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::proposal::Proposal;
+use crate::base::id::AccountId;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
+use crate::billing::body::bill::{BillBody, postings};
+use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::input::FoldInput;
+use crate::billing::invoicing::billing_run::BillingRunResult;
+use crate::billing::invoicing::cycle::{BillHash, post};
+use crate::billing::invoicing::difference::after;
+use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::billing::invoicing::top_up::top_up_invoices;
+use crate::books::payer::Purchase;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::changes::request::CustomerChange;
+use crate::contract::terms::Mechanism;
+use crate::machine::command::{BilledRoot, Effect};
+use crate::machine::customers::amendment::needs_upgrade;
+use crate::machine::invoicing::cycles::newest_bills;
+use crate::machine::invoicing::history::emit;
+use crate::machine::invoicing::run_inputs::RunContext;
+use crate::machine::numbering::selection::NumberRules;
+use crate::machine::query::View;
+use crate::machine::receivables::bookkeeping::Bookkeeper;
+use crate::machine::state::{Blobs, RootRow, State};
+use crate::placement::slot_of;
+
+impl View {
+    /// The payer of a top-up, and the purchase that charges its invoice's amount first. `documents` are those of the
+    /// open cycles.
+    #[doc(hidden)]
+    pub fn top_up_purchase(
+        &self,
+        mut proposal: Proposal,
+        documents: &[BillBody],
+        blobs: &dyn Blobs,
+    ) -> Result<(AccountId, Purchase), Refusal> {
+        if proposal.replaces.is_some() {
+            return Err(needs_upgrade());
+        }
+        let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
+        let (row, cycle) = (self.root_row(&proposal.change.root)?, proposal.change.cycle);
+        let source = self.source_of(&row, cycle, None, blobs).map_err(|error| invalid(error.to_string()))?;
+        let contract = row.terms_with(Some(proposal.document()), cycle, &source.catalogue)?;
+
+        // Everything before this top-up counts as invoiced.
+        let clauses = source.contract.iter().flat_map(|before| &before.contract.clauses);
+        let balances = clauses.filter_map(|clause| match &clause.mechanism {
+            Mechanism::Prepayment(before) => {
+                Some((BalanceKey::new(BalanceKind::Purchase, clause.id.as_str()), before.amount))
+            }
+            _ => None,
+        });
+        let (contract, balances, (drawn, drawn_later)) = (contract.as_ref(), balances.collect(), Default::default());
+        let input = FoldInput { contract, balances, drawn, drawn_later, ..after(source.input(), documents) };
+        let invoice = top_up_invoices(&input, &[]).map_err(|error| invalid(error.to_string()))?.pop();
+        let purchase = invoice.filter(|invoice| invoice.payable > Money::ZERO).and_then(|invoice| {
+            proposal.set_quote(Purchase::TOP_UP, invoice.payable, invoice.currency);
+            Some((invoice.payer, proposal.purchase()?))
+        });
+        purchase.ok_or_else(|| {
+            invalid(format!(
+                "this top-up of {} has nothing to pay; omit `after_payment`, or give the prepayment `purchase: true`",
+                proposal.subject()
+            ))
+        })
+    }
+
+    /// The invoice for the prepaid amounts that no bill has charged, and whether it is final. It is not if an earlier
+    /// bill has fixed an exchange rate, which only the body of that bill has.
+    fn open_top_up(&self, row: &RootRow, cycle: CycleId, blobs: &dyn Blobs) -> Option<(BillBody, bool)> {
+        let mut source = self.source_of(row, cycle, None, blobs).ok()?;
+        (source.kind, source.until) = (Kind::Purchase, self.stamp);
+        let (mut input, mut earlier, mut is_final) = (source.input(), Vec::new(), true);
+        let posted = row.cycles.off_cycle_of(cycle).flat_map(|bills| &bills.postings);
+        posted.for_each(|posting| post(&mut input.drawn, &posting.balance, posting.amount));
+        input.drawn.retain(|_, amount| !amount.is_zero());
+        for (_, bill) in row.cycles.rated_documents(cycle).filter(|(run, bill)| bill.kind(*run) != Kind::Refund) {
+            earlier.push((&bill.payer, bill.body_hash));
+            is_final &= bill.currency == source.catalogue.currency;
+        }
+        let [invoice] = <[BillBody; 1]>::try_from(top_up_invoices(&input, &earlier).ok()?).ok()?;
+        let is_final = is_final && (earlier.is_empty() || invoice.exchange.is_none());
+        Some((invoice, is_final))
+    }
+}
+
+impl State {
+    /// Starts the bill run of a top-up that was just added, and finishes it if it needs no invoice number and no
+    /// earlier bill. `None` leaves the top-up to a purchase run, because other bills or purchases are pending.
+    pub(super) fn invoice_top_up(
+        &mut self,
+        change: &CustomerChange,
+        amount: Money,
+        effects: &mut Vec<Effect>,
+    ) -> Option<()> {
+        let (root, cycle, slot) = (&change.root, change.cycle, slot_of(change.root.as_str()));
+        let (view, catalogues, blobs) = (self.view_with(BTreeMap::new()), &*self.catalogues, &self.compiled);
+        let live = self.slots[usize::from(slot.0)].as_mut()?;
+        let number = live.data.roots.number_of(root)?;
+        let row = live.row_mut(number);
+        let is_running = row.cycles.calendar.instants(cycle).from <= self.stamp
+            && row.cycles.counting(self.stamp).any(|counting| counting == cycle)
+            && row.hierarchy.end_reached(self.stamp).is_none();
+        let (invoice, is_final) =
+            view.open_top_up(row, cycle, blobs).filter(|_| is_running && row.cycles.run.is_none())?;
+        let bought = invoice.balances.iter().filter(|posting| posting.key.kind == BalanceKind::Purchase);
+        if !bought.map(|posting| posting.change).eq([amount]) {
+            return None;
+        }
+        let context = RunContext { catalogues, blobs, machine: self.machine, index: self.index, at: self.stamp };
+        context.start(row, cycle, &Cause::TopUp).ok()?;
+
+        let body = encode(&invoice);
+        let billed = BilledRoot {
+            root: root.clone(),
+            cycle,
+            bills: vec![BillHash {
+                payer: invoice.payer.clone(),
+                currency: invoice.currency,
+                body_hash: body_hash(&body),
+            }],
+            payables: vec![invoice.payable],
+            sales: Vec::new(),
+            postings: postings(std::slice::from_ref(&invoice)),
+            run: Some(self.index),
+            archive: None,
+            unpriced: None,
+            failure: None,
+        };
+        let needs =
+            NumberRules { catalogues, compiled: blobs }.needs_of_root(&live.data, &live.data.roots[number], &billed);
+        if !is_final || !needs.is_empty() {
+            live.hand_over_run(number, effects);
+            return Some(());
+        }
+
+        let (bills, postings) = (&billed.bills[..], &billed.postings[..]);
+        let (cycles, index) = (Arc::make_mut(&mut live.row_mut(number).cycles), self.index);
+        let result = BillingRunResult { cycle, index, bills, postings, archive: None };
+        cycles.finish_run(&result, self.stamp).expect("the run was just started");
+        let new = newest_bills(cycles, number, &billed).expect("the run has a bill");
+        Bookkeeper { catalogues, blobs, now: self.stamp, cluster: 0 }.book(&mut live.data, new);
+        emit(slot, cycle, body, effects);
+        effects.push(Effect::TopUpInvoiced);
+        Some(())
+    }
+}

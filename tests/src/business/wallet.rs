@@ -1,0 +1,65 @@
+//! A customer with its own calendar tops up through all nodes at once. Each top-up must get one invoice and one audit
+//! record, however often it is sent.
+
+use futures::future::try_join_all;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use reckoner_client::client::Client;
+use reckoner_client::proto::{CreateCustomerRequestV2, ReadCustomerAuditRequest, TopUpRequest};
+use reckoner_shard::base::time::CycleId;
+
+use super::changes::{catalogue, submit};
+use crate::imported_customers::insist;
+use crate::world::World;
+
+/// The name of the customer and of its catalogue.
+const NAME: &str = "wallet";
+
+#[derive(Default)]
+pub struct Wallet {
+    /// The amounts of the top-ups, in ascending order.
+    bought: Vec<String>,
+}
+
+impl Wallet {
+    /// Its catalogue has no invoice numbers, so the log entry of a top-up also issues its invoice.
+    pub async fn open(client: &Client, first: CycleId) -> turmoil::Result<Wallet> {
+        let mut document = catalogue(NAME, first);
+        document["issuer"] = serde_json::json!({ "name": NAME });
+        submit(client, NAME.to_owned(), vec![document], "done").await?;
+        let mut request = CreateCustomerRequestV2::default();
+        [request.customer, request.catalogue, request.zone, request.close] =
+            [NAME, NAME, "Europe/Berlin", "manual"].map(str::to_owned);
+        insist(async || client.create_customer_v2(request.clone()).await).await?;
+        Ok(Wallet::default())
+    }
+
+    pub async fn top_up(&mut self, world: &World, random: &mut SmallRng) -> turmoil::Result {
+        let calls = [0, 1, 2].map(|first| {
+            let (client, amount) = (world.client_from(random.random(), first), 10 + self.bought.len());
+            let (id, amount) = (format!("order-{amount}"), format!("{amount}.00"));
+            self.bought.push(amount.clone());
+            let request = TopUpRequest { customer: NAME.to_owned(), id, amount, prepayment: String::new() };
+            async move { insist(async || client.top_up(request.clone()).await).await }
+        });
+        try_join_all(calls).await?;
+        Ok(())
+    }
+
+    pub async fn check(&self, client: &Client) -> turmoil::Result {
+        let (customer, mut request) = (NAME.parse()?, ReadCustomerAuditRequest::default());
+        request.customer = NAME.to_owned();
+        let bills = insist(async || client.list_bills(&customer, None, None).await).await?;
+        let mut invoiced =
+            Vec::from_iter(bills.into_iter().filter(|bill| bill.kind == "purchase").map(|bill| bill.payable));
+        invoiced.sort();
+        let records = insist(async || client.customer_audit(request.clone()).await).await?.lines;
+        match invoiced == self.bought && records.len() == self.bought.len() + 1 {
+            true => Ok(()),
+            false => {
+                Err(format!("the top-ups {:?} have the invoices {invoiced:?} and the records {records:?}", self.bought)
+                    .into())
+            }
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! The server's end: a service is a table from the paths of its calls to functions over encoded messages. The generated
 //! code fills the table; who may call is the node's business.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -40,7 +41,31 @@ pub struct Service {
 }
 
 /// A [`Method`] that is bound to its `T`.
-type Handler = Box<dyn Fn(Request<Streaming<Bytes>>) -> BoxFuture<'static, Replies> + Send + Sync>;
+type Handler = Arc<dyn Fn(IncomingRequest) -> BoxFuture<'static, Replies> + Send + Sync>;
+
+enum IncomingRequest {
+    Network(Box<Request<Streaming<Bytes>>>),
+    Local(Request<Bytes>),
+}
+
+/// Calls the services of this process without gRPC framing.
+#[doc(hidden)]
+pub struct LocalServices(BTreeMap<&'static str, Handler>);
+
+impl LocalServices {
+    pub fn new(services: &[Service]) -> LocalServices {
+        LocalServices(services.iter().flat_map(|service| service.handlers.clone()).collect())
+    }
+
+    /// The request keeps its extensions.
+    pub async fn call(&self, path: &str, request: Request<Bytes>) -> Replies {
+        self.0.get(path).ok_or_else(|| unknown_method(path))?(IncomingRequest::Local(request)).await
+    }
+}
+
+fn unknown_method(path: &str) -> Status {
+    Status::unimplemented(format!("unknown gRPC method {path}"))
+}
 
 impl Service {
     /// The service `name`, in which `server` answers each path with its method.
@@ -72,8 +97,11 @@ impl Service {
             .max_decoding_message_size(limits.request_bytes)
             .max_encoding_message_size(limits.reply_bytes);
         match self.handlers.iter().find(|(path, _)| *path == request.uri().path()) {
-            Some((_, handler)) => grpc.streaming(service_fn(handler), request).await,
-            None => Status::unimplemented(format!("unknown gRPC method {}", request.uri().path())).into_http(),
+            Some((_, handler)) => {
+                grpc.streaming(service_fn(|request| handler(IncomingRequest::Network(Box::new(request)))), request)
+                    .await
+            }
+            None => unknown_method(request.uri().path()).into_http(),
         }
     }
 }
@@ -89,13 +117,21 @@ async fn only_message(request: Request<Streaming<Bytes>>) -> Result<Request<Byte
 
 fn bind<T: Send + Sync + 'static>(server: &Arc<T>, method: Method<T>) -> Handler {
     let bound = Arc::new((server.clone(), method));
-    Box::new(move |request| {
+    Arc::new(move |request| {
         let bound = bound.clone();
         Box::pin(async move {
-            match &*bound {
-                (server, Method::OneRequest(method)) => method(server, only_message(request).await?).await,
-                (server, Method::RequestStream(method)) => method(server, request).await,
-            }
+            let (server, method) = &*bound;
+            let answer = match (method, request) {
+                (Method::OneRequest(method), IncomingRequest::Local(request)) => method(server, request),
+                (Method::OneRequest(method), IncomingRequest::Network(request)) => {
+                    method(server, only_message(*request).await?)
+                }
+                (Method::RequestStream(method), IncomingRequest::Network(request)) => method(server, *request),
+                (Method::RequestStream(_), IncomingRequest::Local(_)) => {
+                    return Err(Status::unimplemented("this call needs gRPC"));
+                }
+            };
+            answer.await
         })
     })
 }

@@ -7,7 +7,6 @@ use prost::Message;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::service::Routes;
 use tonic::transport::Channel;
 use tonic::{IntoRequest, Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
@@ -106,17 +105,6 @@ impl Stub {
         }
         Box::pin(connect(self.channel.clone(), self.message_bytes_max))
     }
-}
-
-/// Calls a service of this process without a connection. The request keeps its extensions.
-#[doc(hidden)]
-pub fn call_in_process(
-    services: Routes,
-    path: &'static str,
-    request: Request<Bytes>,
-) -> PendingReply<Streaming<Bytes>> {
-    let mut grpc = Grpc::new(services).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    Box::pin(async move { grpc.server_streaming(request, PathAndQuery::from_static(path), BytesCodec).await })
 }
 
 async fn connect(channel: Channel, bytes_max: usize) -> Result<Grpc<Channel>, Status> {

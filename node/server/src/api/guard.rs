@@ -93,7 +93,7 @@ pub fn services(services: Router) -> Router {
 
 /// Puts the guard before everything that a node answers.
 pub fn everything(all: Router, guard: Guard) -> Router {
-    all.layer(from_fn_with_state(guard, of_no_stranger))
+    all.layer(from_fn_with_state(Arc::new(guard), of_no_stranger))
 }
 
 /// The answer to a path that is nobody's.
@@ -132,7 +132,7 @@ pub async fn http_timeout(State(limit): State<Duration>, request: Request, next:
 }
 
 /// Refuses what was not meant for this node, and what a page of a stranger wants to change.
-async fn of_no_stranger(State(guard): State<Guard>, request: Request, next: Next) -> Response {
+async fn of_no_stranger(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let headers = request.headers();
     let host = headers.get(header::HOST).map(|host| host.to_str().unwrap_or_default());
     let named: Vec<&str> = request.uri().authority().map(Authority::as_str).into_iter().chain(host).collect();

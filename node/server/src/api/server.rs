@@ -8,6 +8,7 @@ use axum::middleware::from_fn_with_state;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_raft::service::PeerService;
+use reckoner_sdk::grpc::service::LocalServices;
 use reckoner_sdk::proto::{self, rpc};
 use reckoner_sdk::task;
 use tokio::task::JoinHandle;
@@ -149,7 +150,7 @@ async fn tell_health(context: Arc<Context>, reporter: HealthReporter, close: Can
 }
 
 /// Also returns the services alone, which the HTTP API calls after the gate has admitted a request.
-fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, Arc<Routes>) {
+fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, Arc<LocalServices>) {
     let (reporter, health) = tonic_health::server::health_reporter();
     let reflection =
         || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(proto::DESCRIPTORS);
@@ -178,12 +179,12 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),
     ];
+    let behind_gate = Arc::new(LocalServices::new(&services));
     let routes = Routes::new(health.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(v1.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(v1alpha.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(PeerService::new(context.host.clone()).into_server());
     let routes = services.into_iter().fold(routes, |routes, service| service.add_to(routes, MESSAGE_LIMITS));
-    let behind_gate = Arc::new(routes.clone().prepare());
 
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));

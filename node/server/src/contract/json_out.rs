@@ -17,10 +17,12 @@ pub fn object(message: &DynamicMessage) -> Map<String, Json> {
 /// The same where lists have only their first items, and `null` for each of the others.
 pub fn outline(message: &DynamicMessage, items_max: usize) -> Map<String, Json> {
     let is_there = |field: &&Field| !field.descriptor.supports_presence() || message.has_field(&field.descriptor);
-    let members = fields::of(&message.descriptor()).iter().filter(|field| field.is_member()).filter(is_there);
+    let fields = fields::of(&message.descriptor());
+    let mut members = Map::with_capacity(fields.len());
+    for field in fields.iter().filter(|field| field.is_member()).filter(is_there) {
+        members.insert(field.name.clone(), json(&field.shape, &message.get_field(&field.descriptor), items_max));
+    }
     members
-        .map(|field| (field.name.clone(), json(&field.shape, &message.get_field(&field.descriptor), items_max)))
-        .collect()
 }
 
 fn json(shape: &Shape, value: &Value, items_max: usize) -> Json {

@@ -85,7 +85,7 @@ pub(super) fn is_recorded_by_shard(context: &Context, call: &str) -> bool {
 pub(super) fn record_of(caller: &Caller, call: &str, request: &DynamicMessage, encoded: Option<&[u8]>) -> String {
     let mut about = json_out::outline(request, ITEMS_MAX);
     remove_private(&mut about, &request.descriptor());
-    let about = shortened(about.into());
+    let about = serde_json::to_string(&shortened(about.into())).expect("a JSON value serializes");
     let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
     let (who, from) = (Value::from(caller.name()), caller.from);
     format!(r#""who":{who},"from":"{from}","call":{},"about":{about},"request":"{hash}""#, Value::from(call))
@@ -161,7 +161,6 @@ async fn write(context: &Arc<Context>, members: &str) -> Result<Outcome, ApiErro
 }
 
 fn shortened(value: Value) -> Value {
-    let says_something = |(_, value): &(String, Value)| *value != "" && *value != json!([]);
     match value {
         Value::String(text) if text.len() > TEXT_MAX => text.chars().take(TEXT_MAX).collect::<String>().into(),
         Value::Array(items) => {
@@ -169,9 +168,13 @@ fn shortened(value: Value) -> Value {
                 items.len().checked_sub(ITEMS_MAX).filter(|more| *more > 0).map(|more| format!("{more} more").into());
             items.into_iter().take(ITEMS_MAX).map(shortened).chain(more).collect()
         }
-        Value::Object(members) => Value::Object(
-            members.into_iter().filter(says_something).map(|(name, own)| (name, shortened(own))).collect(),
-        ),
+        Value::Object(mut members) => {
+            members.retain(|_, member| {
+                *member = shortened(member.take());
+                *member != "" && !member.as_array().is_some_and(Vec::is_empty)
+            });
+            members.into()
+        }
         other => other,
     }
 }

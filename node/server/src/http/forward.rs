@@ -5,17 +5,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_sdk::client::MESSAGE_BYTES_MAX;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::grpc::stub::call_in_process;
 use tokio::time::{Instant, sleep};
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataValue;
-use tonic::service::Routes;
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Code, Request, Status};
 
 use crate::base::error::UNAVAILABLE_RETRY;
 use crate::contract::calls::Call;
@@ -68,10 +66,14 @@ pub async fn streaming(
             }
         };
     };
-    let decode = |bytes| {
+    let decode = move |bytes: Bytes| {
         DynamicMessage::decode(call.method.output(), bytes).map_err(|error| Status::internal(error.to_string()))
     };
-    Ok(answers.map(move |answer| answer.and_then(decode)).boxed())
+    // As over gRPC, an error ends the stream.
+    let answers = stream::try_unfold(answers, move |mut answers| async move {
+        answers.next().await.map(|answer| Ok((decode(answer?)?, answers))).transpose()
+    });
+    Ok(answers.boxed())
 }
 
 async fn send(
@@ -80,14 +82,14 @@ async fn send(
     caller: &Caller,
     call: &'static Call,
     message: Bytes,
-) -> Result<Streaming<Bytes>, Status> {
+) -> Result<BoxStream<Bytes>, Status> {
     let mut request = Request::new(message);
     if !caller.if_match().is_empty() {
         request.metadata_mut().insert("if-match", caller.if_match().parse().expect("it came from a header"));
     }
     if let Some(services) = context.services.get().and_then(Weak::upgrade).filter(|_| address == context.address) {
         request.extensions_mut().insert(caller.forwarded());
-        return Ok(call_in_process(Routes::clone(&services), &call.path, request).await?.into_inner());
+        return Ok(services.call(&call.path, request).await?.into_inner());
     }
 
     let metadata = request.metadata_mut();
@@ -96,5 +98,5 @@ async fn send(
         metadata.insert_bin(AUDIT_RECORD_KEY, MetadataValue::from_bytes(record.as_bytes()));
     }
     let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
-    Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner())
+    Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner().boxed())
 }

@@ -252,7 +252,9 @@ fn response_of(parts: &Parts, answer: &DynamicMessage, wants_csv: bool) -> Respo
         _ if json["refused"].as_u64() > Some(0) => StatusCode::UNPROCESSABLE_ENTITY,
         _ => StatusCode::OK,
     };
-    let mut response = body::respond(parts, status, JSON, format!("{json}\n").into(), &positions);
+    let mut text = serde_json::to_vec(&json).expect("a JSON value serializes");
+    text.push(b'\n');
+    let mut response = body::respond(parts, status, JSON, text, &positions);
     if let Some(etag) = json["etag"].as_str() {
         response.headers_mut().insert(header::ETAG, format!("\"{etag}\"").parse().expect("it is hexadecimal"));
     }

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::RwLock;
 use reckoner_raft::group::Group;
+use reckoner_sdk::grpc::service::LocalServices;
 use reckoner_shard::base::id::ShardId;
 use tokio::sync::Notify;
-use tonic::service::Routes;
 
 use super::customer_locks::CustomerLocks;
 use super::job_queue::JobQueue;
@@ -27,7 +27,7 @@ pub struct Context {
     pub customer_locks: CustomerLocks,
     pub job_queue: JobQueue,
     /// The gRPC services behind the gate, while the server runs.
-    pub(crate) services: OnceLock<Weak<Routes>>,
+    pub(crate) services: OnceLock<Weak<LocalServices>>,
 }
 
 impl Deref for Context {

@@ -68,9 +68,14 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A place in a document, built step by step while it is walked.
+/// A place in a document, built step by step while it is walked. Every fold of a contract walks it, and nearly no path
+/// is ever shown, so the steps are kept as bytes that are quick to copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DocumentPath(SmallVec<[PathPart; 4]>);
+pub struct DocumentPath(SmallVec<[u8; 64]>);
+
+/// Each step starts with one of these bytes, which UTF-8 never uses.
+const KEY: u8 = 0xFE;
+const INDEX: u8 = 0xFF;
 
 impl DocumentPath {
     /// The document itself.
@@ -79,16 +84,33 @@ impl DocumentPath {
     }
 
     pub fn key(&self, key: &str) -> DocumentPath {
-        self.then(PathPart::Key(key.into()))
+        self.then(KEY, key.as_bytes())
     }
 
     pub fn index(&self, index: usize) -> DocumentPath {
-        self.then(PathPart::Index(index))
+        self.then(INDEX, &index.to_le_bytes())
     }
 
-    /// A short path allocates nothing: every fold of a contract walks it, and nearly no path is ever shown.
-    fn then(&self, part: PathPart) -> DocumentPath {
-        DocumentPath(self.0.iter().cloned().chain([part]).collect())
+    fn then(&self, kind: u8, step: &[u8]) -> DocumentPath {
+        let mut bytes = SmallVec::from_slice(&self.0);
+        bytes.push(kind);
+        bytes.extend_from_slice(step);
+        DocumentPath(bytes)
+    }
+
+    fn parts(&self) -> Vec<PathPart> {
+        let (mut parts, mut rest) = (Vec::new(), &self.0[..]);
+        while let Some((kind, tail)) = rest.split_first() {
+            if let (INDEX, Some((index, tail))) = (*kind, tail.split_first_chunk()) {
+                parts.push(PathPart::Index(usize::from_le_bytes(*index)));
+                rest = tail;
+            } else {
+                let key = tail.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+                parts.push(PathPart::Key(key.into()));
+                rest = &tail[key.len()..];
+            }
+        }
+        parts
     }
 }
 
@@ -127,7 +149,7 @@ impl Problems {
         let count = if severity == Severity::Error { &mut self.errors } else { &mut self.warnings };
         *count += 1;
         let (path, message) = match *count {
-            ..PROBLEMS_MAX => (path.0.to_vec(), message),
+            ..PROBLEMS_MAX => (path.parts(), message),
             PROBLEMS_MAX => (Vec::new(), format!("further problems are omitted after the first {}", PROBLEMS_MAX - 1)),
             _ => return,
         };
@@ -153,6 +175,14 @@ impl Problems {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_keeps_any_keys_and_indexes() {
+        let long = "é".repeat(50);
+        let path = DocumentPath::top().key("").index(0xFEFF).index(0).key(&long).key("id");
+        let key = |name: &str| PathPart::Key(name.into());
+        assert_eq!(path.parts(), [key(""), PathPart::Index(0xFEFF), PathPart::Index(0), key(&long), key("id")]);
+    }
 
     #[test]
     fn a_problem_reads_as_a_sentence_with_its_place() {

@@ -65,6 +65,11 @@ impl Contract {
     pub fn read(document: &ContractDocument) -> Result<Contract, Vec<Problem>> {
         Contract::compile_within(document, None, None, &Work::trusting(0))
     }
+
+    /// The same without its hash.
+    pub(crate) fn read_terms(document: &ContractDocument) -> Result<Contract, Vec<Problem>> {
+        Contract::without_hash(document, None, None, &Work::trusting(0))
+    }
 }
 
 impl ContractDocument {
@@ -110,7 +115,7 @@ impl ContractDocument {
 }
 
 /// Hashes the document only if pro forma terms need that.
-pub(super) fn compile(
+pub(crate) fn compile(
     document: &ContractDocument,
     catalogue: Option<&Catalogue>,
     hierarchy: Option<&Hierarchy>,

@@ -8,7 +8,6 @@ use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
 use super::past_grants::{GrantKey, PastGrants};
 use super::shared::document::TAX_RATES_CLAUSE;
-use super::terms::{Clause, Mechanism};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, CycleOrDay};
@@ -54,12 +53,12 @@ impl GrantRequest {
         )
     }
 
-    /// Changes the document, and returns the id of the clause concerned. `clauses` are all of the customer's clauses
+    /// Changes the document, and returns the id of the clause concerned. `terms` has all of the customer's clauses
     /// before the change, and `current` is the current cycle.
     pub(crate) fn add_to(
         &self,
         document: &mut ContractDocument,
-        (clauses, past): (&[Clause], &PastGrants),
+        (terms, past): (&ContractDocument, &PastGrants),
         current: CycleId,
     ) -> Result<String, Refusal> {
         match self {
@@ -73,15 +72,15 @@ impl GrantRequest {
                 let is_same = |name: &&String| past.compare(GrantKey::of_top_up(id, name, *amount)) == Some(true);
                 named.find(is_same).cloned().ok_or_else(|| other_terms(id))
             }
-            GrantRequest::Clause(grant) => grant.add_to(document, clauses, current).map(|()| grant.id.clone()),
+            GrantRequest::Clause(grant) => grant.add_to(document, terms, current).map(|()| grant.id.clone()),
             GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
                 if let Some(known) = document.grants.top_ups.iter().find(|own| own.id == *id) {
                     let is_same = known.amount.parse().ok() == Some(*amount)
                         && prepayment.as_ref().is_none_or(|own| *own == known.prepayment);
                     return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };
                 }
-                let prepayment = choose_prepayment(prepayment.as_deref(), clauses, current)?;
-                open_prepayment(document, clauses, &prepayment, current);
+                let prepayment = choose_prepayment(prepayment.as_deref(), terms, current)?;
+                open_prepayment(document, terms, &prepayment, current);
                 document.grants.top_ups.push(TopUpDocument {
                     id: id.clone(),
                     prepayment: prepayment.clone(),
@@ -92,12 +91,12 @@ impl GrantRequest {
                 Ok(prepayment)
             }
             GrantRequest::AutoTopUp { prepayment, rule } => {
-                let id = choose_prepayment(prepayment.as_deref(), clauses, current)?;
-                if rule.is_none() && !has_clause(clauses, &id) {
+                let id = choose_prepayment(prepayment.as_deref(), terms, current)?;
+                if rule.is_none() && !has_clause(terms, &id) {
                     let detail = "the customer has no prepayment, so there are no automatic top-ups to stop";
                     return Err(Refusal::new(Reason::NotFound, detail));
                 }
-                open_prepayment(document, clauses, &id, current);
+                open_prepayment(document, terms, &id, current);
                 set_rule(document, &id, rule.clone())?;
                 Ok(id)
             }
@@ -131,14 +130,19 @@ impl GrantRequest {
 }
 
 impl ClauseGrant {
-    fn add_to(&self, document: &mut ContractDocument, clauses: &[Clause], current: CycleId) -> Result<(), Refusal> {
+    fn add_to(
+        &self,
+        document: &mut ContractDocument,
+        terms: &ContractDocument,
+        current: CycleId,
+    ) -> Result<(), Refusal> {
         // A request that is repeated in a later cycle still means the cycle of its first attempt.
         let known = document.granted(&self.id);
         let first = known.and_then(|own| own.heading().effective).map(CycleOrDay::first);
         let clause = self.clause(self.effective.or(first).unwrap_or(current))?;
         match known {
             Some(known) if *known == clause => {}
-            None if !has_clause(clauses, &self.id) => grant(document, clause),
+            None if !has_clause(terms, &self.id) => grant(document, clause),
             _ => return Err(other_terms(&self.id)),
         }
         Ok(())
@@ -169,7 +173,8 @@ impl ClauseGrant {
 fn clause_of(id: &str, effective: CycleId, mut fields: Value) -> ClauseDocument {
     fields["id"] = json!(id);
     fields["effective"] = json!(effective);
-    serde_json::from_slice(fields.to_string().as_bytes()).expect("the fields are those of the mechanism")
+    serde_json::from_slice(&serde_json::to_vec(&fields).expect("a JSON value serializes"))
+        .expect("the fields are those of the mechanism")
 }
 
 fn grant(document: &mut ContractDocument, clause: ClauseDocument) {
@@ -178,27 +183,32 @@ fn grant(document: &mut ContractDocument, clause: ClauseDocument) {
 }
 
 /// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
-fn has_clause(clauses: &[Clause], id: &str) -> bool {
-    id == TAX_RATES_CLAUSE || clauses.iter().any(|own| own.id.as_str() == id)
+fn has_clause(terms: &ContractDocument, id: &str) -> bool {
+    id == TAX_RATES_CLAUSE || terms.clauses.iter().any(|clause| clause.id() == id)
 }
 
 /// The prepayment that a request means. A new one is opened only if none is in force, so a typo cannot open a second.
-fn choose_prepayment(named: Option<&str>, clauses: &[Clause], current: CycleId) -> Result<String, Refusal> {
-    let is_usable = |own: &&Clause| matches!(own.mechanism, Mechanism::Prepayment(_)) && own.is_in_force(current);
-    let usable: Vec<&str> = clauses.iter().filter(is_usable).map(|own| own.id.as_str()).collect();
+fn choose_prepayment(named: Option<&str>, terms: &ContractDocument, current: CycleId) -> Result<String, Refusal> {
+    let is_usable = |clause: &&ClauseDocument| {
+        let heading = clause.heading();
+        matches!(clause, ClauseDocument::Prepayment(_))
+            && heading.effective.map_or(terms.effective, CycleOrDay::first) <= current
+            && heading.until.map(CycleOrDay::after).or(terms.until).is_none_or(|until| current < until)
+    };
+    let usable: Vec<&str> = terms.clauses.iter().filter(is_usable).map(ClauseDocument::id).collect();
     let new = named.unwrap_or(DEFAULT_PREPAYMENT);
     let detail = match (named, &usable[..]) {
         (None, [only]) => return Ok((*only).to_owned()),
         (Some(id), _) if usable.contains(&id) => return Ok(id.to_owned()),
-        (_, []) if !has_clause(clauses, new) => return Ok(new.to_owned()),
+        (_, []) if !has_clause(terms, new) => return Ok(new.to_owned()),
         (_, []) => format!("clause {new} is not a prepayment that applies in {current}; set `prepayment` to a new id"),
         _ => format!("set `prepayment` to one of the customer's prepayments: {:.400}", usable.join(", ")),
     };
     Err(Refusal::new(Reason::InvalidValue, detail))
 }
 
-fn open_prepayment(document: &mut ContractDocument, clauses: &[Clause], id: &str, current: CycleId) {
-    if !has_clause(clauses, id) {
+fn open_prepayment(document: &mut ContractDocument, terms: &ContractDocument, id: &str, current: CycleId) {
+    if !has_clause(terms, id) {
         grant(document, clause_of(id, current, json!({ "mechanism": "prepayment", "amount": "0", "purchase": true })));
     }
 }

@@ -19,7 +19,7 @@ use crate::billing::invoicing::kind::Cause;
 use crate::billing::sales::Sale;
 use crate::books::action::BooksCommand;
 use crate::books::notify::event::EventKind;
-use crate::contract::changes::request::CustomerChange;
+use crate::contract::changes::request::{CustomerChange, GrantSummary};
 use crate::placement::SlotRange;
 use crate::pricing::waves::WaveChange;
 use crate::usage::id_runs::IdFindings;
@@ -416,6 +416,9 @@ pub enum Done {
     Count(u32),
     /// A purchase did not have to wait: its money was there, and its change is made.
     Bought,
+    /// A top-up was added to this prepayment.
+    #[doc(hidden)]
+    ToppedUp(Box<GrantSummary>),
 }
 
 /// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and

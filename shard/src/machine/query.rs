@@ -1,30 +1,28 @@
-//! Read-only answers from a view: who belongs where, what was counted, where cycles stand, what is due, and the input
-//! of a fold. A view is immutable and may be read on any thread while the shard goes on.
+//! Read-only answers from a view: who belongs where, what was counted, and where cycles stand.
+//! A view is immutable and may be read on any thread while the shard goes on.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::customers::roots::Root;
-use super::invoicing::fold_source::{FoldContract, FoldCounter, FoldSource, NoSource};
+use super::invoicing::fold_source::FoldCounter;
 use super::metering::epochs::Epochs;
 use super::moves::migration_table::SlotMigrations;
 use super::state::{
-    Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
-    check_owned, governing, unknown_root,
+    CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
+    check_owned, unknown_root,
 };
 use crate::account::tree::{Account, Hierarchy};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
-use crate::base::money::{Money, Quantity, SCALE};
-use crate::base::refusal::{Reason, Refusal};
+use crate::base::money::{Quantity, SCALE};
+use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
-use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::fold_memory::share;
-use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
-use crate::billing::invoicing::kind::{Cause, Kind};
-use crate::contract::balance::BalanceKey;
+use crate::billing::invoicing::cycle::{Cycles, Status};
+use crate::billing::invoicing::kind::Cause;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::pricing::document::Aggregation;
@@ -51,7 +49,7 @@ pub struct View {
     pub(super) id_runs: Arc<IdRuns>,
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
-    /// Stands in for a hierarchy's row where a reader has recalled stored cycles of it.
+    /// Stands in for a hierarchy's row where a reader has expanded it, or recalled stored cycles of it.
     pub(super) recalled: Option<Root>,
     /// The bodies and archives of those cycles that nothing but their pages hold, by hash.
     pub recalled_contents: BTreeMap<Hash, Vec<u8>>,
@@ -258,6 +256,15 @@ impl View {
         Some((root, slot))
     }
 
+    /// Builds the full row of a plain customer once, instead of for each question about it.
+    #[doc(hidden)]
+    pub fn expand(&mut self, root: &AccountId) -> Result<(), Refusal> {
+        if let Some(plain) = self.root(root)?.plain() {
+            self.recalled = Some(Root::Exception(Arc::new(plain.row())));
+        }
+        Ok(())
+    }
+
     /// A hierarchy whose root's slot is here.
     pub fn hierarchy(&self, root: &AccountId) -> Result<Arc<Hierarchy>, Refusal> {
         Ok(self.root(root)?.hierarchy())
@@ -434,143 +441,6 @@ impl View {
             buckets.into_iter().for_each(|(bucket, cells)| visit(slot, series, bucket, cells));
         }
         Ok(())
-    }
-
-    /// The input of a fold: of a cut cycle the versions that the cut fixed, else those that govern now. Usage that came
-    /// late is not in it.
-    pub fn fold_source(&self, root: &AccountId, cycle: CycleId, blobs: &dyn Blobs) -> Result<FoldSource, NoSource> {
-        let slot = self.slot_of_root(root)?;
-        let row = &*self.root_row(root)?;
-        row.cycles.check_not_after_end(cycle)?;
-        let status = row.cycles.status(cycle, self.stamp);
-        if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
-            let (detail, reason) = match status {
-                Status::Issued => {
-                    ("is closed; read its issued bills or its archived usage instead".to_owned(), Reason::CycleClosed)
-                }
-                _ => {
-                    (format!("is not open; use cycle {} or the cycle after it", row.cycles.open), Reason::CycleNotOpen)
-                }
-            };
-            return Err(Refusal::new(reason, format!("cycle {cycle} of customer '{root}' {detail}")).into());
-        }
-        self.fold_source_of(slot, row, cycle, blobs)
-    }
-
-    /// The same of a cycle whose counters are in memory.
-    pub(super) fn fold_source_of(
-        &self,
-        slot: &SlotData,
-        row: &RootRow,
-        cycle: CycleId,
-        blobs: &dyn Blobs,
-    ) -> Result<FoldSource, NoSource> {
-        let mut source = self.source_of(row, cycle, None, blobs)?;
-        let counters = (&mut source.counters, &mut Vec::new());
-        slot.add_counters(slot.series_of(row).into_iter(), (cycle, &source.catalogue), counters);
-        Ok(source)
-    }
-
-    /// A source without counters.
-    pub(super) fn source_of(
-        &self,
-        row: &RootRow,
-        cycle: CycleId,
-        run: Option<&BillingRun>,
-        blobs: &dyn Blobs,
-    ) -> Result<FoldSource, NoSource> {
-        row.cycles.check_in_memory(cycle)?;
-
-        // A billing run or a cut has fixed the versions of catalogue and contract; the run takes precedence.
-        let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
-        let fixed = run.map(|run| &run.inputs).or(cut);
-        let (version, contract) = self.inputs(row, cycle, fixed)?;
-        let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
-        let billed = row.cycles.rated_documents(cycle);
-
-        // Yearly tiers also need the terms that other cycles were billed under.
-        let year_terms = row.cycles.billed_terms(cycle).into_iter().map(|BilledTerms { first, inputs, brought }| {
-            let (version, _) = self.inputs(row, cycle, Some(inputs))?;
-            let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
-            Ok(YearTerms { first, catalogue, brought })
-        });
-        let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
-
-        let residence = fixed.map_or(row.residence, |fixed| fixed.residence);
-        let merged = row.merged_contract(cycle, (contract, residence), &catalogue)?.map(|own| Ok(Arc::new(own)));
-        let compiled = merged.or_else(|| contract.map(|own| blobs.contract(own))).transpose()?;
-        let (number, hash) = contract.map(|own| (own.version, own.hash)).unwrap_or_default();
-        Ok(FoldSource {
-            hierarchy: row.hierarchy.clone(),
-            cycle,
-            machine: fixed.map_or(self.machine, |fixed| fixed.machine),
-            credit_rules: run.and_then(|run| run.credit_rules),
-            version,
-            catalogue,
-            contract: compiled.map(|contract| FoldContract { version: number, hash, contract }),
-            counters: Vec::new(),
-            balances: row.cycles.balances_before(cycle),
-            drawn_later: row.drawn_later(&row.cycles, cycle),
-            year_terms,
-            earlier: billed.map(|(_, bill)| bill.content()).collect(),
-            kind: Kind::Anniversary,
-            until: Timestamp(i64::MAX),
-            least: None,
-            run: None,
-        })
-    }
-
-    /// What a fold of a cycle is told of later ones, where the hierarchy's cycles are `cycles`.
-    pub fn drawn_later(
-        &self,
-        root: &AccountId,
-        cycles: &Cycles,
-        cycle: CycleId,
-    ) -> Result<BTreeMap<BalanceKey, Money>, Refusal> {
-        Ok(self.root_row(root)?.drawn_later(cycles, cycle))
-    }
-
-    /// The catalogue and contract versions that a cycle is priced by: of a cut cycle those that the cut fixed, else
-    /// those that govern now.
-    pub fn versions_of(
-        &self,
-        root: &AccountId,
-        cycle: CycleId,
-    ) -> Result<(CatalogueVersion, Option<ContractVersion>), Refusal> {
-        let row = &*self.root_row(root)?;
-        row.cycles.check_in_memory(cycle)?;
-        let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
-        let (catalogue, contract) = self.inputs(row, cycle, cut)?;
-        Ok((catalogue, contract.cloned()))
-    }
-
-    /// Catalogue and contract versions of a cycle: those that are fixed, else those that govern now.
-    fn inputs<'a>(
-        &self,
-        row: &'a RootRow,
-        cycle: CycleId,
-        fixed: Option<&Inputs>,
-    ) -> Result<(CatalogueVersion, Option<&'a ContractVersion>), Refusal> {
-        let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
-        let missing = || {
-            let detail = format!(
-                "catalogue '{}' has no version for cycle {cycle}; apply a version that covers this cycle",
-                row.hierarchy.catalogue
-            );
-            Refusal::new(Reason::UnknownCatalogue, detail)
-        };
-        let Some(fixed) = fixed else {
-            return Ok((
-                governing(versions, &row.hierarchy.root, cycle).ok_or_else(missing)?.clone(),
-                row.contract_at(cycle),
-            ));
-        };
-        let version = versions.iter().find(|version| version.hash == fixed.catalogue_hash);
-        let contract = fixed
-            .contract
-            .as_ref()
-            .and_then(|(version, _)| row.contracts.iter().find(|contract| contract.version == *version));
-        Ok((version.ok_or_else(missing)?.clone(), contract))
     }
 }
 

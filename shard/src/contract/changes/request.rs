@@ -85,3 +85,13 @@ impl CustomerChange {
         Some((id, *amount))
     }
 }
+
+/// The clause of a grant after a change. A removed clause has only its id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GrantSummary {
+    pub clause: String,
+    pub effective: Option<CycleId>,
+    pub until: Option<CycleId>,
+    pub amount: Option<Money>,
+}

@@ -61,7 +61,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
     pub fn phases(&self, subscription: &SubscriptionDocument) -> Vec<Phase<'c>> {
         let ContractDocument { root, effective, .. } = &*self.document;
         let empty = ContractDocument::empty(root, *effective, *effective);
-        let contract = Contract::read(&ContractDocument { subscriptions: vec![subscription.clone()], ..empty });
+        let contract = Contract::read_terms(&ContractDocument { subscriptions: vec![subscription.clone()], ..empty });
         let plans = contract.iter().flat_map(Contract::plans);
         plans.flat_map(|(compiled, plan)| timeline(plan, &compiled.span, self.catalogue, self.calendar)).collect()
     }

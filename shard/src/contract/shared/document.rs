@@ -119,7 +119,19 @@ impl SharedContractDocument {
 impl TaxRatesDocument {
     /// Reads a catalogue's entry.
     pub fn read(terms: &SharedTerms) -> Result<Self, String> {
-        serde_json::from_slice(&terms.canonical()).map_err(|error| format!("{terms} cannot be read: {error}"))
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Fields {
+            rates: Vec<TaxRateDocument>,
+            #[serde(default)]
+            included: bool,
+        }
+        let Fields { rates, included } =
+            Fields::deserialize(&terms.fields).map_err(|error| format!("{terms} cannot be read: {error}"))?;
+        if terms.name.is_some() {
+            return Err(format!("{terms} cannot be read: unknown field `name`"));
+        }
+        Ok(Self { kind: terms.kind, catalogue: terms.catalogue.clone(), effective: terms.effective, rates, included })
     }
 
     /// The entry for the catalogue.

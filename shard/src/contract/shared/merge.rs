@@ -11,7 +11,6 @@ use crate::base::id::AccountId;
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, CycleOrDay};
-use crate::base::work::Work;
 use crate::contract::document::{ClauseDocument, ContractDocument};
 use crate::contract::document_scope::LadderPeriod;
 use crate::contract::terms::Contract;
@@ -36,10 +35,15 @@ impl TermsSource<'_> {
     /// The merged contract, ready for rating. It keeps the hash of the customer's own contract. `None` if no shared
     /// terms apply.
     pub fn compile(&self) -> Result<Option<Contract>, Refusal> {
+        self.compile_with(None)
+    }
+
+    /// The same for a caller that may know the hash of the customer's own contract.
+    pub(crate) fn compile_with(&self, hash: Option<Hash>) -> Result<Option<Contract>, Refusal> {
         let Some((document, basis)) = self.merge()? else { return Ok(None) };
-        let contract = Contract::without_hash(&document, None, None, &Work::trusting(0))
-            .map_err(|problems| refusal_of(&problems))?;
-        let hash = self.own_in_force().map_or(NO_OWN_CONTRACT, |own| *blake3::hash(&own.canonical()).as_bytes());
+        let contract = Contract::read_terms(&document).map_err(|problems| refusal_of(&problems))?;
+        let hash_of = |own: &ContractDocument| hash.unwrap_or_else(|| *blake3::hash(&own.canonical()).as_bytes());
+        let hash = self.own_in_force().map_or(NO_OWN_CONTRACT, hash_of);
         Ok(Some(Contract { hash, basis, ..contract }))
     }
 

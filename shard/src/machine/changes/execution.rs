@@ -70,13 +70,13 @@ impl State {
                 let mut plans = revision.versions[0].1.plans();
                 effective <= today && plans.any(|(plan, _)| plan.at_once && plan.id.as_str() == revision.subject)
             }
-            (_, Some((_, amount))) => self.invoice_top_up(change, amount, effects).is_none(),
+            (_, Some((_, amount))) => self.invoice_top_up((change, &revision), amount, effects).is_none(),
             _ => false,
         };
         if let Some(day) = checked_on.filter(|_| !needs_run && !had_failed) {
             self.root_mut(root)?.0.row_mut(number).set_purchases_checked(day, stamp);
         }
-        Ok(Done::Changed)
+        Ok(if change.top_up().is_some() { Done::ToppedUp(revision.grant().into()) } else { Done::Changed })
     }
 
     /// Adds a call to the audit log of the customer's slot, unless it has changed nothing.

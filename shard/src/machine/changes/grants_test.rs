@@ -117,11 +117,27 @@ fn a_grant_that_a_close_overtakes_is_prepared_again_for_the_next_cycle() {
 }
 
 #[test]
+fn a_top_up_without_a_preview_is_the_same_command_and_reports_the_new_total() {
+    let mut store = TestBillStore::new(None);
+    let commands = [top_up("a", "5"), top_up("b", "7"), top_up("a", "6")].map(|grant| {
+        let (view, request) = (store.shard.state.view(), ChangeRequest::Grant(grant.clone()));
+        let command = view.unchecked_top_up(&account("acme"), (&request, &[]), cycle("2024-09")).unwrap();
+        assert_eq!(command, prepare(&mut store, &grant));
+        command
+    });
+    let totals = commands.map(|command| match store.execute(command)?.0 {
+        Done::ToppedUp(grant) => Ok(grant.amount.unwrap()),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(totals, [Ok(amount("5")), Ok(amount("12")), Err(Reason::VersionConflict)]);
+}
+
+#[test]
 fn simultaneous_grants_do_not_conflict() {
     let mut store = TestBillStore::new(None);
     let requests = [credit("a", "10"), top_up("b", "5"), credit("c", "20"), top_up("d", "7")];
     for command in requests.map(|request| prepare(&mut store, &request)) {
-        assert_eq!(store.execute(command.clone()).unwrap().0, Done::Changed);
+        assert_ne!(store.execute(command.clone()).unwrap().0, Done::Unchanged);
         assert_eq!(store.execute(command), Ok((Done::Unchanged, None)));
     }
     assert_eq!(store.due("2024-09-29"), None);

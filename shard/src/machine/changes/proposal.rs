@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::revision::{Draft, Reviser, Revision, newest_catalogue, without_paths};
+use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills, without_paths};
 use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
@@ -15,8 +15,9 @@ use crate::billing::body::bill::BillBody;
 use crate::billing::open_items::invoiced::invoiced_amounts;
 use crate::books::day::Day;
 use crate::books::payer::Purchase;
-use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, SubscriptionRequest};
+use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
 use crate::contract::document::{ChangeDocument, ContractDocument};
+use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::command::Command;
 use crate::machine::customers::amendment::{NO_CONTRACT, course, document_of};
@@ -51,15 +52,7 @@ impl View {
     ) -> Result<Proposal, Refusal> {
         let (row, is_upgraded) = (&*self.root_row(root)?, self.machine >= THIRD_MACHINE);
         row.check_not_halted()?;
-        let needs_invoices = is_upgraded && matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
-        let mut change = CustomerChange {
-            root: root.clone(),
-            request,
-            cycle: current.max(row.cycles.open),
-            invoiced: if needs_invoices { invoiced_amounts(documents) } else { Vec::new() },
-            quote: None,
-            conditions: Conditions::default(),
-        };
+        let mut change = self.change_of(row, (request, documents), current);
         let catalogue_of = &self.catalogue_lookup(row, blobs);
         let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine };
         let revision = reviser.revise(&Work::checking(CHECK_STEPS_MAX))?;
@@ -71,6 +64,40 @@ impl View {
         let mut proposal = Proposal { change, revision, replaces, warnings: Vec::new() };
         proposal.warnings = proposal.find_warnings(row, &*newest_catalogue(catalogue_of)?);
         Ok(proposal)
+    }
+
+    /// The command of a top-up. It has neither a price nor warnings, so only the shard checks it. `None` if the request
+    /// needs [`View::propose`].
+    #[doc(hidden)]
+    pub fn unchecked_top_up(
+        &self,
+        root: &AccountId,
+        (request, documents): (&ChangeRequest, &[BillBody]),
+        current: CycleId,
+    ) -> Option<Command> {
+        let is_top_up = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
+        let row = self.root_row(root).ok().filter(|_| is_top_up && self.machine >= THIRD_MACHINE)?;
+        let mut change = self.change_of(&row, (request.clone(), documents), current);
+        change.conditions.open_bills = Some(open_bills(&row.cycles));
+        Some(Command::ChangeCustomer(change.into()))
+    }
+
+    fn change_of(
+        &self,
+        row: &RootRow,
+        (request, documents): (ChangeRequest, &[BillBody]),
+        current: CycleId,
+    ) -> CustomerChange {
+        let needs_invoices =
+            self.machine >= THIRD_MACHINE && matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
+        CustomerChange {
+            root: row.hierarchy.root.clone(),
+            request,
+            cycle: current.max(row.cycles.open),
+            invoiced: if needs_invoices { invoiced_amounts(documents) } else { Vec::new() },
+            quote: None,
+            conditions: Conditions::default(),
+        }
     }
 
     /// Roughly how many accounts, series and contract items a change of a customer has to read.
@@ -145,10 +172,13 @@ impl Proposal {
         &versions.iter().rfind(|(_, contract)| has_it(contract)).unwrap_or(&versions[0]).1
     }
 
-    /// The clause of a grant after the change, unless it was removed.
-    pub fn clause(&self) -> Option<&Clause> {
-        let mut clauses = self.revision.versions.iter().flat_map(|(_, contract)| &contract.clauses);
-        clauses.find(|clause| clause.id.as_str() == self.subject())
+    /// The customer's terms in the change's cycle, after the change.
+    pub fn terms(&self, row: &RootRow, catalogue: &Catalogue) -> Result<Arc<Contract>, Refusal> {
+        self.revision.terms(row, self.change.cycle, catalogue)
+    }
+
+    pub fn grant(&self) -> GrantSummary {
+        self.revision.grant()
     }
 
     /// Sets the name and the price that the change's event and its payment get.
@@ -190,9 +220,15 @@ impl Proposal {
 
     /// Only the warnings that the change causes are reported.
     fn find_warnings(&self, row: &RootRow, catalogue: &Catalogue) -> Vec<Problem> {
-        let (Draft { before, after, .. }, contract) = (&self.revision.drafts[0], &*self.revision.versions[0].1);
+        let (Draft { before, after, warnings, .. }, contract) =
+            (&self.revision.drafts[0], &*self.revision.versions[0].1);
         let check = |document: &ContractDocument| without_paths(document.check(Some(catalogue), Some(&row.hierarchy)));
-        let mut warnings = if self.change.top_up().is_some() { Vec::new() } else { check(after) };
+        let mut warnings = match self.change.request {
+            ChangeRequest::Grant(GrantRequest::TopUp { .. }) => Vec::new(),
+            // The further checks concern only clauses.
+            ChangeRequest::Subscription(_) => without_paths(warnings.clone()),
+            _ => check(after),
+        };
         if !warnings.is_empty() {
             let known = check(before);
             warnings.retain(|problem| !known.contains(problem));
@@ -201,7 +237,7 @@ impl Proposal {
         let (id, terms) = (self.subject(), (catalogue, &row.hierarchy.calendar));
         match &self.change.request {
             ChangeRequest::Subscription(request) => {
-                let earlier = Contract::read(before).ok();
+                let earlier = Contract::read_terms(before).ok();
                 let [old, new] = [earlier.as_ref(), Some(contract)].map(|terms| course(terms, id, catalogue, row).1);
                 warnings.extend(other_months(&old, &new, terms));
                 match request {
@@ -215,8 +251,9 @@ impl Proposal {
             ChangeRequest::Grant(_) if self.effective().is_some() => {
                 let is_coupon =
                     |clause: &&Clause| matches!(clause.mechanism, Mechanism::Percent(_) | Mechanism::FixedDiscount(_));
-                warnings
-                    .extend(self.clause().filter(is_coupon).and_then(|coupon| early_coupon(coupon, contract, terms)));
+                warnings.extend(
+                    self.revision.clause().filter(is_coupon).and_then(|coupon| early_coupon(coupon, contract, terms)),
+                );
             }
             _ => {}
         }

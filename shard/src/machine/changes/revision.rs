@@ -10,13 +10,15 @@ use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::work::Work;
+use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::kind::Cause;
-use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, SubscriptionRequest};
+use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
+use crate::contract::compile::compile;
 use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::past_grants::GrantKey;
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::first_difference;
 use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size, document_of};
 use crate::machine::customers::etags::mismatch;
@@ -33,6 +35,8 @@ pub(super) struct Draft {
     effective: CycleId,
     pub before: ContractDocument,
     pub after: ContractDocument,
+    /// From compiling `after`.
+    pub warnings: Vec<Problem>,
 }
 
 /// The result of a change.
@@ -49,6 +53,34 @@ pub(super) struct Revision {
     pub past_grants: Vec<GrantKey>,
     /// The conditions that hold before the change.
     pub conditions: Conditions,
+}
+
+impl Revision {
+    /// The customer's terms in the change's cycle, after the change.
+    pub fn terms(&self, row: &RootRow, cycle: CycleId, catalogue: &Catalogue) -> Result<Arc<Contract>, Refusal> {
+        row.terms_of((&self.drafts[0].after, &self.versions[0].1), cycle, catalogue)
+    }
+
+    /// The clause of a grant after the change, unless it was removed.
+    pub fn clause(&self) -> Option<&Clause> {
+        let mut clauses = self.versions.iter().flat_map(|(_, contract)| &contract.clauses);
+        clauses.find(|clause| clause.id.as_str() == self.subject)
+    }
+
+    pub fn grant(&self) -> GrantSummary {
+        let clause = self.clause();
+        GrantSummary {
+            clause: self.subject.clone(),
+            effective: clause.map(|clause| clause.effective),
+            until: clause.and_then(|clause| clause.until),
+            amount: clause.and_then(|clause| match &clause.mechanism {
+                Mechanism::Credit(credit) => Some(credit.amount),
+                Mechanism::FixedDiscount(discount) => Some(discount.amount),
+                Mechanism::Prepayment(prepayment) => Some(prepayment.amount),
+                _ => None,
+            }),
+        }
+    }
 }
 
 /// The inputs of a change.
@@ -72,7 +104,7 @@ impl Reviser<'_> {
             }
         }
 
-        for Draft { effective, before, after } in &mut revision.drafts {
+        for Draft { effective, before, after, warnings } in &mut revision.drafts {
             let has_new_clause = after.clauses.len() > before.clauses.len();
             if after != before && self.machine >= THIRD_MACHINE {
                 revision.past_grants.extend(after.shorten_grants(row.cycles.open));
@@ -80,10 +112,12 @@ impl Reviser<'_> {
             let json = after.canonical();
             let contract = match self.only_ends() && revision.effective.is_some() {
                 // No limit and no newer catalogue may keep a customer from leaving.
-                true => Contract::read(after),
+                true => Contract::read_terms(after),
                 false => {
                     check_size(&json)?;
-                    Contract::without_hash(after, Some(&catalogue), Some(&row.hierarchy), work)
+                    let (contract, problems) = compile(after, Some(&catalogue), Some(&row.hierarchy), work);
+                    *warnings = problems.clone();
+                    contract.ok_or(problems)
                 }
             };
             let contract = contract.map_err(|problems| refusal_of(&without_paths(problems)))?;
@@ -124,6 +158,7 @@ impl Reviser<'_> {
         let draft = |effective: CycleId, before: ContractDocument| Draft {
             effective: effective.max(open),
             after: before.clone(),
+            warnings: Vec::new(),
             before,
         };
         let mut drafts = Vec::new();
@@ -139,18 +174,14 @@ impl Reviser<'_> {
 
     /// Returns the conditions that a change of this kind would get now.
     fn check_conditions(&self, governing: &ContractDocument) -> Result<Conditions, Refusal> {
-        let (row, cycles, expected) = (self.row, &self.row.cycles, self.change.conditions);
+        let (row, expected) = (self.row, self.change.conditions);
         let contract = Some(row.contracts.last().map_or(0, |newest| xxh3_64(&newest.hash)));
         let current = if let ChangeRequest::Subscription(request) = &self.change.request {
             let named = governing.subscriptions.iter().filter(|known| known.is_called(request.target().0));
             let json = serde_json::to_vec(&Vec::from_iter(named)).expect("a subscription serializes");
             Conditions { open_bills: None, subscription: Some(xxh3_64(&json)), contract }
         } else {
-            // A grant might miss all bills, or rewrite a new one. No grant pays for a top-up.
-            let runs = cycles.off_cycle.iter().map(|bills| &bills.run).filter(|run| run.cause != Cause::TopUp);
-            let runs = runs.chain(&cycles.run).filter(|run| run.cycle >= cycles.open).count();
-            let state = format!("{}/{}/{runs}", cycles.open, cycles.ends_on.map_or(0, |day| day.0));
-            Conditions { open_bills: Some(xxh3_64(state.as_bytes())), subscription: None, contract }
+            Conditions { open_bills: Some(open_bills(&row.cycles)), subscription: None, contract }
         };
         let fields = |conditions: Conditions| [conditions.open_bills, conditions.subscription, conditions.contract];
         let mut pairs = fields(expected).into_iter().zip(fields(current));
@@ -168,7 +199,7 @@ impl Reviser<'_> {
     ) -> Result<(), Refusal> {
         let (calendar, (name, day)) = (&self.row.hierarchy.calendar, request.target());
         let (mut named, mut contract_end) = (Vec::<SubscriptionDocument>::new(), None);
-        for (position, Draft { effective, before, after }) in revision.drafts.iter_mut().enumerate() {
+        for (position, Draft { effective, before, after, .. }) in revision.drafts.iter_mut().enumerate() {
             // A subscription ends with its contract, unless the next one lists it.
             let is_listed = |earlier: &SubscriptionDocument| {
                 before.subscriptions.iter().any(|listed| (&listed.id, listed.from) == (&earlier.id, earlier.from))
@@ -209,8 +240,9 @@ impl Reviser<'_> {
         let (draft, scheduled) = revision.drafts.split_first_mut().expect("there is always a draft");
 
         // A grant with the id of a shared clause would replace that clause.
-        let clauses = row.clauses_with(&draft.before, first.max(draft.effective), catalogue)?;
-        revision.subject = request.add_to(&mut draft.after, (&clauses, &row.past_grants), self.change.cycle)?;
+        let merged = row.with_shared_clauses(&draft.before, first.max(draft.effective), catalogue)?;
+        let terms = merged.as_ref().unwrap_or(&draft.before);
+        revision.subject = request.add_to(&mut draft.after, (terms, &row.past_grants), self.change.cycle)?;
         let id = revision.subject.as_str();
         if draft.after == draft.before {
             return Ok(());
@@ -299,6 +331,14 @@ pub(super) fn newest_catalogue(catalogue_of: CatalogueOf<'_>) -> Result<Arc<Cata
     catalogue_of(CycleId::LAST).ok_or_else(|| {
         Refusal::new(Reason::CatalogueChanging, "this node has not received the catalogue yet; try again")
     })
+}
+
+/// A hash of the open cycles and their bills. A grant might miss all bills, or rewrite a new one. No grant pays for a
+/// top-up.
+pub(super) fn open_bills(cycles: &Cycles) -> u64 {
+    let runs = cycles.off_cycle.iter().map(|bills| &bills.run).filter(|run| run.cause != Cause::TopUp);
+    let runs = runs.chain(&cycles.run).filter(|run| run.cycle >= cycles.open).count();
+    xxh3_64(format!("{}/{}/{runs}", cycles.open, cycles.ends_on.map_or(0, |day| day.0)).as_bytes())
 }
 
 /// The sender of a request has no document in which to look a path up.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::proposal::Proposal;
+use super::revision::Revision;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -28,8 +29,9 @@ use crate::machine::invoicing::run_inputs::RunContext;
 use crate::machine::numbering::selection::NumberRules;
 use crate::machine::query::View;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
-use crate::machine::state::{Blobs, RootRow, State};
+use crate::machine::state::{Blobs, ContractVersion, RootRow, State};
 use crate::placement::slot_of;
+use crate::pricing::catalogue::Catalogue;
 
 impl View {
     /// The payer of a top-up, and the purchase that charges its invoice's amount first. `documents` are those of the
@@ -47,7 +49,7 @@ impl View {
         let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
         let (row, cycle) = (self.root_row(&proposal.change.root)?, proposal.change.cycle);
         let source = self.source_of(&row, cycle, None, blobs).map_err(|error| invalid(error.to_string()))?;
-        let contract = row.terms_with(Some(proposal.document()), cycle, &source.catalogue)?;
+        let contract = proposal.terms(&row, &source.catalogue)?;
 
         // Everything before this top-up counts as invoiced.
         let clauses = source.contract.iter().flat_map(|before| &before.contract.clauses);
@@ -57,7 +59,7 @@ impl View {
             }
             _ => None,
         });
-        let (contract, balances, (drawn, drawn_later)) = (contract.as_ref(), balances.collect(), Default::default());
+        let (contract, balances, (drawn, drawn_later)) = (Some(&*contract), balances.collect(), Default::default());
         let input = FoldInput { contract, balances, drawn, drawn_later, ..after(source.input(), documents) };
         let invoice = top_up_invoices(&input, &[]).map_err(|error| invalid(error.to_string()))?.pop();
         let purchase = invoice.filter(|invoice| invoice.payable > Money::ZERO).and_then(|invoice| {
@@ -74,8 +76,15 @@ impl View {
 
     /// The invoice for the prepaid amounts that no bill has charged, and whether it is final. It is not if an earlier
     /// bill has fixed an exchange rate, which only the body of that bill has.
-    fn open_top_up(&self, row: &RootRow, cycle: CycleId, blobs: &dyn Blobs) -> Option<(BillBody, bool)> {
-        let mut source = self.source_of(row, cycle, None, blobs).ok()?;
+    fn open_top_up(
+        &self,
+        (row, revision): (&RootRow, &Revision),
+        cycle: CycleId,
+        blobs: &dyn Blobs,
+    ) -> Option<(BillBody, bool)> {
+        let terms =
+            |_: Option<&ContractVersion>, _, catalogue: &Catalogue| revision.terms(row, cycle, catalogue).map(Some);
+        let mut source = self.source_with(row, (cycle, None), blobs, &terms).ok()?;
         (source.kind, source.until) = (Kind::Purchase, self.stamp);
         let (mut input, mut earlier, mut is_final) = (source.input(), Vec::new(), true);
         let posted = row.cycles.off_cycle_of(cycle).flat_map(|bills| &bills.postings);
@@ -96,7 +105,7 @@ impl State {
     /// earlier bill. `None` leaves the top-up to a purchase run, because other bills or purchases are pending.
     pub(super) fn invoice_top_up(
         &mut self,
-        change: &CustomerChange,
+        (change, revision): (&CustomerChange, &Revision),
         amount: Money,
         effects: &mut Vec<Effect>,
     ) -> Option<()> {
@@ -109,7 +118,7 @@ impl State {
             && row.cycles.counting(self.stamp).any(|counting| counting == cycle)
             && row.hierarchy.end_reached(self.stamp).is_none();
         let (invoice, is_final) =
-            view.open_top_up(row, cycle, blobs).filter(|_| is_running && row.cycles.run.is_none())?;
+            view.open_top_up((row, revision), cycle, blobs).filter(|_| is_running && row.cycles.run.is_none())?;
         let bought = invoice.balances.iter().filter(|posting| posting.key.kind == BalanceKind::Purchase);
         if !bought.map(|posting| posting.change).eq([amount]) {
             return None;

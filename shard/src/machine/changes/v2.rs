@@ -71,7 +71,7 @@ impl View {
         let proposal =
             self.before_upgrade().propose(root, (ChangeRequest::Grant(request.clone()), &[]), current, blobs)?;
         let ended = || Refusal::new(Reason::VersionConflict, "a grant with this id has ended; use a different id");
-        let clause = proposal.clause().cloned().ok_or_else(ended)?;
+        let clause = proposal.revision.clause().cloned().ok_or_else(ended)?;
         Ok((amendment_of(proposal), clause))
     }
 

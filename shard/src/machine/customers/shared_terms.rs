@@ -1,15 +1,16 @@
 //! The state that links a customer to the shared terms of its catalogue.
 
+use std::sync::Arc;
+
 use super::root_row::{ContractVersion, RootRow};
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
 use crate::base::time::CycleId;
-use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::ContractDocument;
 use crate::contract::shared::basis::TermsBasis;
 use crate::contract::shared::merge::{TermsSource, overrides};
-use crate::contract::terms::{Clause, Contract};
+use crate::contract::terms::Contract;
 use crate::machine::state::LiveSlot;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::shared_terms::SharedTerms;
@@ -53,7 +54,7 @@ impl RootRow {
             return Ok(None);
         }
         self.with_source(cycle, (own.map(|own| &*own.document), residence), &catalogue.shared, |source| {
-            source.compile()
+            source.compile_with(own.filter(|version| version.is_amendment).map(|version| version.hash))
         })
     }
 
@@ -70,19 +71,31 @@ impl RootRow {
         })
     }
 
-    /// The clauses of those terms, for a contract that is already parsed.
-    pub(in crate::machine) fn clauses_with(
+    /// The same for a contract that is already parsed and `compiled`.
+    pub(in crate::machine) fn terms_of(
+        &self,
+        (own, compiled): (&ContractDocument, &Arc<Contract>),
+        cycle: CycleId,
+        catalogue: &Catalogue,
+    ) -> Result<Arc<Contract>, Refusal> {
+        let compile = |source: TermsSource<'_>| source.compile_with(Some(compiled.hash));
+        let merged = self.with_document(cycle, (Some(own), self.residence), &catalogue.shared, compile)?;
+        Ok(merged.map_or_else(|| compiled.clone(), Arc::new))
+    }
+
+    /// A contract with the clauses of its shared contract. `None` if the catalogue has none.
+    pub(in crate::machine) fn with_shared_clauses(
         &self,
         own: &ContractDocument,
         cycle: CycleId,
         catalogue: &Catalogue,
-    ) -> Result<Vec<Clause>, Refusal> {
-        let (customer, first) = (&self.hierarchy.root, self.hierarchy.first);
-        let (shared, basis) = (&catalogue.shared, &self.terms_basis(Some(own), self.residence));
-        let merged = TermsSource { customer, first, cycle, own: Some(own), shared, basis }.merge()?;
-        let document = merged.as_ref().map_or(own, |(document, _)| document);
-        let contract = Contract::without_hash(document, None, None, &Work::trusting(0));
-        contract.map(|contract| contract.clauses).map_err(|problems| refusal_of(&problems))
+    ) -> Result<Option<ContractDocument>, Refusal> {
+        if catalogue.shared.iter().all(|terms| terms.name.is_none()) {
+            return Ok(None);
+        }
+        let merged =
+            self.with_document(cycle, (Some(own), self.residence), &catalogue.shared, |source| source.merge())?;
+        Ok(merged.map(|(document, _)| document))
     }
 
     /// The contract that a cycle has under some inputs, with any `shared` terms.
@@ -107,7 +120,17 @@ impl RootRow {
     ) -> Result<T, Refusal> {
         let unreadable = |error| Refusal::new(Reason::InvalidDocument, format!("a contract cannot be read: {error}"));
         let own = own.map(ContractDocument::from_json).transpose().map_err(unreadable)?;
-        let (customer, first, own) = (&self.hierarchy.root, self.hierarchy.first, own.as_ref());
+        self.with_document(cycle, (own.as_ref(), residence), shared, read)
+    }
+
+    fn with_document<T>(
+        &self,
+        cycle: CycleId,
+        (own, residence): (Option<&ContractDocument>, Residence),
+        shared: &[SharedTerms],
+        read: impl FnOnce(TermsSource<'_>) -> T,
+    ) -> T {
+        let (customer, first) = (&self.hierarchy.root, self.hierarchy.first);
         read(TermsSource { customer, first, cycle, own, shared, basis: &self.terms_basis(own, residence) })
     }
 }

@@ -52,6 +52,9 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
         CommandOutcome::Done(Done::Unchanged) => OutcomeKind::Unchanged(wire::Empty {}),
         CommandOutcome::Done(Done::Count(count)) => OutcomeKind::Count(*count),
         CommandOutcome::Done(Done::Bought) => OutcomeKind::Bought(wire::Empty {}),
+        CommandOutcome::Done(Done::ToppedUp(grant)) => {
+            OutcomeKind::ToppedUp(serde_json::to_vec(grant).expect("a summary serializes"))
+        }
         CommandOutcome::Done(Done::Changed) => OutcomeKind::Changed(wire::Empty {}),
         CommandOutcome::Done(Done::Producer { epoch, file }) => {
             OutcomeKind::Producer(wire::ProducerOpened { epoch: *epoch, file: file.as_ref().map(file_to_wire) })
@@ -73,6 +76,9 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
         OutcomeKind::Unchanged(_) => Done::Unchanged,
         OutcomeKind::Count(count) => Done::Count(count),
         OutcomeKind::Bought(_) => Done::Bought,
+        OutcomeKind::ToppedUp(json) => {
+            Done::ToppedUp(serde_json::from_slice(&json).map_err(|error| error.to_string())?)
+        }
         OutcomeKind::Changed(_) => Done::Changed,
         OutcomeKind::Producer(opened) => {
             Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }

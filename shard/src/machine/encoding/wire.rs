@@ -465,7 +465,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -488,6 +488,9 @@ pub mod command_outcome {
         Count(u32),
         #[prost(message, tag = "8")]
         Bought(super::Empty),
+        /// JSON.
+        #[prost(bytes, tag = "9")]
+        ToppedUp(Vec<u8>),
     }
 }
 

@@ -11,6 +11,7 @@ pub(super) mod known_dimensions;
 mod later_draws;
 mod purchase_days;
 pub(super) mod run_inputs;
+mod source_query;
 pub(super) mod timetable;
 
 #[cfg(test)]

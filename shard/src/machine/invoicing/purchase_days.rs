@@ -63,15 +63,20 @@ impl RootRow {
         let (today, cycle) = (self.cycles.day_of(now), calendar.cycle_at(now));
         let mut next = calendar.period(cycle).until.0 / DAY;
         if plan.purchases.is_some() && (self.cycles.open..=self.cycles.open.next()).contains(&cycle) {
-            let day = self.next_purchase_day(now, catalogue_of).unwrap_or(today);
+            let (day, has_fees) = self.next_purchase_day(now, catalogue_of).unwrap_or((today, true));
             plan.purchases.take_if(|_| day > today);
+            // Only a later cycle's own prices or contract could add a purchase.
+            if day == i64::MAX && !has_fees && self.contracts.last().is_some_and(|newest| newest.effective <= cycle) {
+                return (plan, Timestamp(i64::MAX));
+            }
             next = next.min(day.max(today + 1));
         }
         (plan, calendar.instant(Timestamp(next * DAY)))
     }
 
-    /// The first day after the last purchase run on which something may be bought. `None` if that is not known.
-    fn next_purchase_day(&self, now: Timestamp, catalogue_of: CatalogueOf<'_>) -> Option<i64> {
+    /// The first day after the last purchase run on which something may be bought, and whether any fees are billed at
+    /// once. `None` if that is not known.
+    fn next_purchase_day(&self, now: Timestamp, catalogue_of: CatalogueOf<'_>) -> Option<(i64, bool)> {
         let (calendar, cycle) = (&self.cycles.calendar, self.cycles.calendar.cycle_at(now));
         let checked = self.purchases_checked_on(now).filter(|_| self.cycles.unbillable.is_empty())?;
         let (version, first) = (self.contract_at(cycle)?, Timestamp((checked + 1) * DAY));
@@ -79,7 +84,8 @@ impl RootRow {
         let prepayments = outline.clauses.iter().filter(|clause| clause.mechanism == "prepayment");
         let starts = prepayments.map(|clause| clause.effective.map_or(outline.effective, CycleOrDay::first));
         let mut times = Vec::from_iter(starts.map(|cycle| calendar.start(cycle)));
-        if outline.subscriptions.iter().any(|subscription| subscription.at_once) {
+        let has_fees = outline.subscriptions.iter().any(|subscription| subscription.at_once);
+        if has_fees {
             let (contract, catalogue) = (version.compile().ok()?, catalogue_of(cycle)?);
             for subscription in contract.subscriptions.iter().filter(|subscription| subscription.at_once) {
                 times.extend(self.fee_times(subscription, &catalogue, first));
@@ -89,7 +95,7 @@ impl RootRow {
         // A run at midnight misses a purchase later on that day.
         let days =
             times.iter().flat_map(|time| [time.0, time.0.saturating_add(DAY - 1)]).map(|time| time.div_euclid(DAY));
-        Some(days.filter(|day| *day > checked).min().unwrap_or(i64::MAX))
+        Some((days.filter(|day| *day > checked).min().unwrap_or(i64::MAX), has_fees))
     }
 
     /// The local times at which a subscription starts, changes or ends, and its first renewals from a day on.

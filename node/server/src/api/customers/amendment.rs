@@ -91,7 +91,8 @@ pub async fn after_pending_payments(
 ) -> Result<Arc<View>, ApiError> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let view = wire::read_of(context, root, None).await?.1.view;
+        let mut view = wire::read_of(context, root, None).await?.1.view;
+        Arc::make_mut(&mut view).expand(root)?;
         if !view.waiting_purchases(root)?.iter().any(&comes_first) || Instant::now() >= deadline {
             return Ok(view);
         }

@@ -11,15 +11,16 @@ use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::payer::Purchase;
-use reckoner_shard::contract::changes::request::ChangeRequest;
+use reckoner_shard::contract::changes::request::{ChangeRequest, GrantSummary};
 use reckoner_shard::contract::document_clause::CreditStage;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::contract::grants::AutoTopUpDocument;
-use reckoner_shard::contract::terms::Mechanism;
-use reckoner_shard::machine::command::{Command, Done};
-use reckoner_shard::machine::proposal::Proposal;
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
@@ -27,8 +28,8 @@ use crate::api::wire;
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
-use crate::routing::books;
 use crate::routing::context::Context;
+use crate::routing::{books, shard_client};
 
 /// Every later contract version repeats a grant's text.
 const TEXT_CHARS_MAX: usize = 200;
@@ -143,6 +144,9 @@ impl AmendmentsService {
     ) -> Result<Response<GrantReply>, Status> {
         amendment::check_may_amend(caller)?;
         let (context, root) = (&self.0, &wire::account_in(root)?);
+        if !after_payment && let Some(reply) = add_top_up(context, (caller, root), &request).await? {
+            return Ok(Response::new(reply));
+        }
         let attempt = || prepare(context, root, request.clone(), after_payment);
         let ((reply, is_purchase), done) = amendment::commit(context, (caller, root), attempt).await?;
         let verdict = match done {
@@ -154,6 +158,49 @@ impl AmendmentsService {
     }
 }
 
+/// Sends a top-up without a preview. Returns `None` if nothing was added, for which the preview finds the reason.
+async fn add_top_up(
+    context: &Arc<Context>,
+    (caller, root): (&Caller, &AccountId),
+    request: &ChangeRequest,
+) -> Result<Option<GrantReply>, ApiError> {
+    if !matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. })) {
+        return Ok(None);
+    }
+    let (view, documents) = read_for(context, root, (request, false)).await?;
+    let hierarchy = view.hierarchy(root)?;
+    let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
+    let (current, request) = (hierarchy.calendar.cycle_at(caller::now(context)), request.clone());
+    let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
+    let command = move || Ok(view.unchecked_top_up(&hierarchy.root, (&request, &documents), current));
+    let Some(command) = texts::by_size(context, lines, command).await? else { return Ok(None) };
+    let (_, outcomes, _) =
+        shard_client::execute_in(context, slot_of(root.as_str()), &[caller.audited(root, command)]).await?;
+    let Some(CommandOutcome::Done(Done::ToppedUp(grant))) = outcomes.into_iter().next() else { return Ok(None) };
+    Ok(Some(GrantReply { verdict: "changed".to_owned(), ..reply_of(*grant, currency) }))
+}
+
+/// The customer once its earlier purchases are done, and the documents that the request must not rewrite.
+async fn read_for(
+    context: &Arc<Context>,
+    root: &AccountId,
+    (request, after_payment): (&ChangeRequest, bool),
+) -> Result<(Arc<View>, Vec<BillBody>), ApiError> {
+    let comes_first = |other: &Purchase| match request {
+        ChangeRequest::Grant(GrantRequest::TopUp { id, .. }) => {
+            *other.action != *Purchase::TOP_UP || after_payment && *other.id != **id
+        }
+        _ => false,
+    };
+    let view = amendment::after_pending_payments(context, root, comes_first).await?;
+    match request {
+        ChangeRequest::Grant(grant) if grant.needs_invoices() => {
+            amendment::after_pending_bills(context, root, view).await
+        }
+        _ => Ok((view, Vec::new())),
+    }
+}
+
 /// The reply without its verdict, whether a card is charged first, and the command unless there is nothing to do.
 async fn prepare(
     context: &Arc<Context>,
@@ -161,16 +208,7 @@ async fn prepare(
     request: ChangeRequest,
     after_payment: bool,
 ) -> Result<((GrantReply, bool), Option<Command>), ApiError> {
-    let comes_first = |other: &Purchase| match &request {
-        ChangeRequest::Grant(GrantRequest::TopUp { id, .. }) => {
-            *other.action != *Purchase::TOP_UP || after_payment && *other.id != **id
-        }
-        _ => false,
-    };
-    let (mut view, mut documents) = (amendment::after_pending_payments(context, root, comes_first).await?, Vec::new());
-    if matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices()) {
-        (view, documents) = amendment::after_pending_bills(context, root, view).await?;
-    }
+    let (view, documents) = read_for(context, root, (&request, after_payment)).await?;
     let hierarchy = view.hierarchy(root)?;
     let catalogue = amendment::newest_catalogue(context, &view, &hierarchy).await?;
     let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
@@ -179,7 +217,8 @@ async fn prepare(
     texts::by_size(context, size, move || {
         let (root, blobs) = (&hierarchy.root, node.catalogues.as_ref());
         let proposal = view.propose(root, (request, &documents), current, blobs)?;
-        let reply = reply_of(&proposal, currency);
+        let warnings = proposal.warnings.iter().map(ToString::to_string).collect();
+        let reply = GrantReply { warnings, ..reply_of(proposal.grant(), currency) };
         if !after_payment || proposal.effective().is_none() {
             return Ok(((reply, false), proposal.command()));
         }
@@ -190,21 +229,14 @@ async fn prepare(
     .await
 }
 
-fn reply_of(proposal: &Proposal, currency: Currency) -> GrantReply {
-    let (clause, text) = (proposal.clause(), |cycle: CycleId| cycle.to_string());
-    let amount = clause.and_then(|clause| match &clause.mechanism {
-        Mechanism::Credit(credit) => Some(credit.amount),
-        Mechanism::FixedDiscount(discount) => Some(discount.amount),
-        Mechanism::Prepayment(prepayment) => Some(prepayment.amount),
-        _ => None,
-    });
+fn reply_of(GrantSummary { clause, effective, until, amount, .. }: GrantSummary, currency: Currency) -> GrantReply {
+    let [effective, until] = [effective, until].map(|cycle| cycle.map(|cycle| cycle.to_string()).unwrap_or_default());
     GrantReply {
-        verdict: String::new(),
-        clause: proposal.subject().to_owned(),
-        effective: clause.map(|clause| text(clause.effective)).unwrap_or_default(),
-        until: clause.and_then(|clause| clause.until).map(text).unwrap_or_default(),
+        clause,
+        effective,
+        until,
         amount: amount.map(|amount| amount.digits(currency)),
-        warnings: proposal.warnings.iter().map(ToString::to_string).collect(),
+        ..GrantReply::default()
     }
 }
 

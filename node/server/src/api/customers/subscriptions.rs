@@ -156,8 +156,8 @@ async fn prepare(
                 .terms_with(row.contract_at(cycle).map(|version| &*version.document), cycle, &catalogue)?
                 .map(Arc::new),
         };
-        let after = row.terms_with(Some(proposal.document()), cycle, &catalogue)?;
-        let preview = preview(&source, &catalogue, [before.as_deref(), after.as_ref()], (id, day, cycle));
+        let after = proposal.terms(&row, &catalogue)?;
+        let preview = preview(&source, &catalogue, [before.as_deref(), Some(&after)], (id, day, cycle));
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
         let Preview { due, estimates, currency, .. } = preview;
         let is_at_once = proposal.contract().plans().any(|(own, _)| own.id.as_str() == id && own.at_once);

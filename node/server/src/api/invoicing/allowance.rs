@@ -31,9 +31,10 @@ use crate::routing::context::Context;
 /// Answers the question.
 pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Result<AllowanceReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
-    let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
-    let (cycles, now) = (read.view.cycles(&root)?, caller::now(context));
-    let (open, now) = (cycles.open, cycles.calendar.local(now));
+    let (shard, mut read) = wire::read_of(context, &root, request.freshness).await?;
+    Arc::make_mut(&mut read.view).expand(&root)?;
+    let (cycles, instant) = (read.view.cycles(&root)?, caller::now(context));
+    let (open, now) = (cycles.open, cycles.calendar.local(instant));
     let cycle = wire::cycle_in(&request.cycle)?.unwrap_or_else(|| cycles.calendar.cycle_of(now).max(open));
     if cycle < open {
         return Err(Refusal::new(
@@ -43,10 +44,9 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
         .into());
     }
 
-    let billing::Source { fold: source, earlier, .. } =
-        billing::source(context, &read.view, &root, cycle, FoldScope::Balances).await?;
-    let instant = caller::now(context);
-    let rows = workers::run(context.workers.as_ref(), move || {
+    let source = billing::source(context, &read.view, &root, cycle, FoldScope::Balances).await?;
+    let rows = workers::run(workers::for_size(context.workers.as_ref(), source.size()), move || {
+        let billing::Source { fold: source, earlier, .. } = source;
         let (input, broken) =
             (after(source.input(), &earlier), |error: FoldError| ApiError::Broken { message: error.to_string() });
         let (bodies, grants) = fold_with_grants(&input).map_err(broken)?;

@@ -36,6 +36,12 @@ const WRITE_BYTES: usize = 256 << 10;
 /// What a disk answers for a sector that it cannot read (`EIO`).
 const UNREADABLE: i32 = 5;
 
+/// The bits that one content sets in the filter of its pack.
+const FILTER_BITS: usize = 4;
+
+/// A filter that every pack matches.
+const ANY: u64 = 0;
+
 /// The packs of one cycle.
 pub struct PackStore {
     path: PathBuf,
@@ -62,12 +68,12 @@ struct Pack {
     block: u64,
     /// The first byte of its contents.
     begin: u64,
-    /// A bit for each of its contents, by hash. The block need not be read for a content whose bit is missing.
+    /// A Bloom filter of its contents. A slot can have thousands of small packs, whose blocks a lookup must not read.
     filter: u64,
 }
 
 fn filter_of<'h>(hashes: impl IntoIterator<Item = &'h Hash>) -> u64 {
-    hashes.into_iter().fold(0, |filter, hash| filter | 1 << (hash[0] % 64))
+    hashes.into_iter().flat_map(|hash| &hash[..FILTER_BITS]).fold(0, |filter, byte| filter | 1 << (byte % 64))
 }
 
 /// The contents of one slot, under their blake3 hashes.
@@ -272,10 +278,11 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     pub fn get(&self, slot: Slot, hash: &Hash) -> io::Result<Option<Bytes>> {
-        // The first pack that may have it nearly always does, so the blocks of its other copies are not read.
-        let packs = self.packs_of(slot, filter_of([hash]));
-        if let Ok(Some(bytes)) = self.read(&self.extents(&packs[..packs.len().min(1)])?, hash) {
-            return Ok(Some(bytes));
+        let packs = self.packs_of(slot, &[filter_of([hash])]);
+        for pack in &packs {
+            if let Ok(Some(bytes)) = self.read(&self.extents(&[*pack])?, hash) {
+                return Ok(Some(bytes));
+            }
         }
         self.read(&self.extents(&packs)?, hash).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
@@ -286,12 +293,7 @@ impl PackStore {
 
     /// Where the contents of a slot lie.
     pub fn index(&self, slot: Slot) -> io::Result<Vec<Extent>> {
-        self.index_of(slot, u64::MAX)
-    }
-
-    /// The same for the packs that may have any of some contents.
-    fn index_of(&self, slot: Slot, filter: u64) -> io::Result<Vec<Extent>> {
-        self.extents(&self.packs_of(slot, filter))
+        self.extents(&self.packs_of(slot, &[ANY]))
     }
 
     fn extents(&self, packs: &[Pack]) -> io::Result<Vec<Extent>> {
@@ -348,16 +350,17 @@ impl PackStore {
 
     /// The hashes of everything that is here of a slot.
     pub fn hashes(&self, slot: Slot) -> io::Result<BTreeSet<Hash>> {
-        self.hashes_of(slot, u64::MAX)
+        self.hashes_of(slot, &[ANY])
     }
 
     /// Those of some hashes that are here, and others that lie beside them.
     pub fn hashes_near<'h>(&self, slot: Slot, wanted: impl Iterator<Item = &'h Hash>) -> io::Result<BTreeSet<Hash>> {
-        self.hashes_of(slot, filter_of(wanted))
+        self.hashes_of(slot, &Vec::from_iter(wanted.map(|hash| filter_of([hash]))))
     }
 
-    fn hashes_of(&self, slot: Slot, filter: u64) -> io::Result<BTreeSet<Hash>> {
-        let mut hashes: BTreeSet<Hash> = self.index_of(slot, filter)?.into_iter().map(|extent| extent.hash).collect();
+    fn hashes_of(&self, slot: Slot, filters: &[u64]) -> io::Result<BTreeSet<Hash>> {
+        let extents = self.extents(&self.packs_of(slot, filters))?;
+        let mut hashes: BTreeSet<Hash> = extents.into_iter().map(|extent| extent.hash).collect();
         let lost = self.lost.read();
         hashes.retain(|hash| !lost.contains(&(slot, *hash)));
         Ok(hashes)
@@ -368,8 +371,9 @@ impl PackStore {
         self.packs.read().values().map(Vec::len).sum()
     }
 
-    fn packs_of(&self, slot: Slot, filter: u64) -> Vec<Pack> {
-        self.packs.read().get(&slot).into_iter().flatten().filter(|pack| pack.filter & filter != 0).copied().collect()
+    fn packs_of(&self, slot: Slot, filters: &[u64]) -> Vec<Pack> {
+        let may_have_any = |pack: &&Pack| filters.iter().any(|filter| pack.filter & filter == *filter);
+        self.packs.read().get(&slot).into_iter().flatten().filter(may_have_any).copied().collect()
     }
 
     /// Makes everything that was put durable.

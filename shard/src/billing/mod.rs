@@ -23,6 +23,8 @@ pub use annual::{year_ladders, year_terms, year_to_date};
 pub use body::{bill, blend, codec, explain, overview, view};
 pub use clauses::{deficit, derived, stage, stage_amount, stage_charge, stage_commitment, stage_rate, stage_waiver};
 pub use invoicing::{billing_run, choose, cycle, difference, history, kind, one_off, unbillable, void};
+#[doc(hidden)]
+pub use plans::quote;
 pub use plans::{grants, plan_purchases, plan_terms};
 pub use rating::{attribute, measure, usage_stage};
 pub use v1::plain_bill;

@@ -409,6 +409,7 @@ impl ContractDocument {
 
     /// Reads such bytes. Other crates call this, so that the reader is compiled once.
     pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
-        serde_json::from_slice(json)
+        // One check of the whole text is faster than one for each string.
+        serde_json::from_str(str::from_utf8(json).map_err(serde::de::Error::custom)?)
     }
 }

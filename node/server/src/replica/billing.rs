@@ -73,7 +73,8 @@ impl Source {
     /// The [size](workers::for_size) of rating it.
     pub(crate) fn size(&self) -> usize {
         let FoldSource { hierarchy, catalogue, contract, counters, .. } = &self.fold;
-        let terms = contract.as_ref().map_or(0, |own| own.contract.clauses.len() + own.contract.subscriptions.len());
+        let terms =
+            contract.as_ref().map_or(0, |rated| rated.contract.clauses.len() + rated.contract.subscriptions.len());
         let usage: usize = counters.iter().map(|counter| 1 + counter.observations.len()).sum();
         let lines: usize = self.earlier.iter().map(|bill| bill.lines.len()).sum();
         catalogue.skus().len() + (hierarchy.accounts().len() + usage) * (1 + terms) + lines

@@ -1,18 +1,14 @@
-//! What plans charge ahead, billed on its day with its discounts, credits and taxes (BILLING.md decision 26). The same
-//! fold tells what a change of a subscription costs before it is made.
+//! Bills a plan's advance fees on their day, with their discounts, credits and taxes (BILLING.md decision 26).
 
+use super::advance_terms::advance_terms;
 use super::plan_terms::expand;
+pub use super::quote::charged_ahead;
 use crate::base::id::ClauseId;
-use crate::base::money::{Money, checked_sum};
-use crate::base::time::Timestamp;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::difference::further;
-use crate::contract::fee::Custom;
-use crate::contract::subscription::Subscription;
 use crate::contract::terms::{Contract, Mechanism};
-use crate::pricing::document_fee::{FeeDue, FeePeriod};
 use crate::pricing::order::Stage;
 
 /// The purchase bills of a contract that bills a plan or a fee at once; `None` of any other. Machine version 1 billed a
@@ -37,7 +33,7 @@ pub(in crate::billing) fn purchases_with(
             .any(|own| own.at_once)
             .then(|| expanded().unwrap_or_else(|| contract.clone()))?,
     };
-    let bought = only(input, &whole, |own| own.at_once);
+    let bought = advance_terms(input, whole.clone(), |own| own.at_once);
     let is_beside = |line: &Line| match &line.source {
         Source::Fee { subscription, .. } => subscribes(&whole, subscription) && !subscribes(&bought, subscription),
         Source::Clause { clause, .. } => has_clause(&whole, clause) && !has_clause(&bought, clause),
@@ -57,42 +53,6 @@ pub(in crate::billing) fn purchases_with(
     };
     let bills = all.and_then(subtract);
     Some(bills.map(|bills| bills.into_iter().filter(|body| body.lines.iter().any(is_bought)).collect()))
-}
-
-/// What a subscription to a plan is charged ahead in a cycle, up to and with a local day, as its payer pays it.
-pub fn charged_ahead(input: &FoldInput<'_>, subscription: &str, day: Timestamp) -> Result<Money, FoldError> {
-    let contract = input.contract.filter(|own| own.is_in_force(input.cycle));
-    let expanded = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle));
-    let Some((whole, _)) = expanded else { return Ok(Money::ZERO) };
-    let is_its = |own: &Subscription| own.id.as_str().rsplit_once('/').is_some_and(|(id, _)| id == subscription);
-    let mut bought = only(input, &whole, |own| own.at_once || is_its(own));
-    let until = input.hierarchy.calendar.instant(day);
-    let payable = |contract: &Contract| {
-        let bills =
-            fold(&FoldInput { contract: Some(contract), counters: Vec::new(), interim: true, until, ..input.clone() })?;
-        let what = || FoldError::Overflow { what: format!("the charge for subscription {subscription}") };
-        checked_sum(bills.iter().map(|body| body.payable)).ok_or_else(what)
-    };
-
-    // Other purchases share credits and rounding with it, so it costs what it adds to them.
-    let with = payable(&bought)?;
-    bought.subscriptions.retain(|own| !is_its(own));
-    Ok(Money(with.0 - payable(&bought)?.0))
-}
-
-/// A contract with only some of the fees that are due ahead, and without what its clauses charge by the cycle.
-fn only(input: &FoldInput<'_>, whole: &Contract, is_wanted: impl Fn(&Subscription) -> bool) -> Contract {
-    let mut own = whole.clone();
-    own.subscriptions.retain(|own| {
-        let fee = own.fee(input.catalogue, &input.hierarchy.calendar).map(|own| own.fee);
-        is_wanted(own) && fee.is_some_and(|fee| fee.period == FeePeriod::Once || fee.due == FeeDue::Advance)
-    });
-    own.clauses.retain(|clause| match &clause.mechanism {
-        Mechanism::Fee(_) => false,
-        Mechanism::CustomLine(line) => !matches!(line.how, Custom::Flat(_)),
-        _ => true,
-    });
-    own
 }
 
 fn subscribes(contract: &Contract, id: &ClauseId) -> bool {

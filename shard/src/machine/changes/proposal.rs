@@ -237,9 +237,11 @@ impl Proposal {
         let (id, terms) = (self.subject(), (catalogue, &row.hierarchy.calendar));
         match &self.change.request {
             ChangeRequest::Subscription(request) => {
-                let earlier = Contract::read_terms(before).ok();
-                let [old, new] = [earlier.as_ref(), Some(contract)].map(|terms| course(terms, id, catalogue, row).1);
-                warnings.extend(other_months(&old, &new, terms));
+                let new = course(Some(contract), id, catalogue, row).1;
+                warnings.extend(other_months(&[], &new, terms).and_then(|_| {
+                    let old = course(Contract::read_terms(before).ok().as_ref(), id, catalogue, row).1;
+                    other_months(&old, &new, terms)
+                }));
                 match request {
                     SubscriptionRequest::Start(_)
                     | SubscriptionRequest::Change(_, ChangeDocument { status: None, .. }) => {

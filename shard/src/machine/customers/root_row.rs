@@ -13,6 +13,7 @@ use crate::base::residence::Residence;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::{Cycles, Inputs};
+use crate::contract::document::ContractDocument;
 use crate::contract::past_grants::PastGrants;
 use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
@@ -66,8 +67,12 @@ impl ContractVersion {
         let unreadable = |why: String| {
             Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
         };
-        let document = serde_json::from_slice(&self.document).map_err(|error| unreadable(error.to_string()))?;
-        Contract::read(&document).map_err(|problems| {
+        let document = ContractDocument::from_json(&self.document).map_err(|error| unreadable(error.to_string()))?;
+        let contract = match self.is_amendment {
+            true => Contract::read_terms(&document).map(|contract| Contract { hash: self.hash, ..contract }),
+            false => Contract::read(&document),
+        };
+        contract.map_err(|problems| {
             unreadable(problems.first().map_or_else(|| "no reason was reported".to_owned(), ToString::to_string))
         })
     }

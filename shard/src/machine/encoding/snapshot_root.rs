@@ -40,7 +40,7 @@ pub(in crate::machine) fn row_to_wire(row: &RootRow) -> wire_state::Root {
 /// The documents of a plain customer have the form of a root without cycles.
 pub(super) fn documents_to_wire(documents: &OwnDocuments) -> wire_state::Root {
     wire_state::Root {
-        hierarchy: documents.hierarchy.as_ref().map(|own| hierarchy_to_wire(own.parts())),
+        hierarchy: documents.hierarchy.as_ref().map(|hierarchy| hierarchy_to_wire(hierarchy.parts())),
         document: documents.document.to_vec(),
         contracts: documents.contracts.iter().map(contract_to_wire).collect(),
         jobs: documents.jobs.iter().map(|job| job.to_vec()).collect(),

@@ -99,7 +99,7 @@ impl View {
 
         let residence = fixed.map_or(row.residence, |fixed| fixed.residence);
         let compiled = compile(contract, residence, &catalogue)?;
-        let (number, hash) = contract.map(|own| (own.version, own.hash)).unwrap_or_default();
+        let (number, hash) = contract.map(|stored| (stored.version, stored.hash)).unwrap_or_default();
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),
             cycle,
@@ -120,7 +120,7 @@ impl View {
         })
     }
 
-    /// What a fold of a cycle is told of later ones, where the hierarchy's cycles are `cycles`.
+    /// The amounts that the later ones of `cycles` have drawn from the customer's balances.
     pub fn drawn_later(
         &self,
         root: &AccountId,

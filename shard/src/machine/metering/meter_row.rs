@@ -8,7 +8,7 @@ use crate::pricing::document_record::EachRecord;
 use crate::pricing::meter_versions::MeterChange;
 use crate::usage::observation::Join;
 
-/// What a slot knows of a meter that has series in it.
+/// A meter that has series in a slot.
 #[derive(Clone, Debug)]
 pub struct MeterRow {
     /// Number of the catalogue in the slot.

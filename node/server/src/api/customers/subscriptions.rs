@@ -8,15 +8,13 @@ use reckoner_sdk::proto::{
     SubscriptionRequest as WireRequest,
 };
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::{AccountId, Currency};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, Line, LineKind};
-use reckoner_shard::billing::difference::{after, further};
-use reckoner_shard::billing::fold::fold;
+use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
-use reckoner_shard::billing::plan_purchases::charged_ahead;
+use reckoner_shard::billing::quote::{Quote, quote};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::payer::Purchase;
 use reckoner_shard::contract::changes::request::{ChangeRequest, SubscriptionRequest};
@@ -38,16 +36,6 @@ use crate::peers::blobs::catalogues_of;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::books;
 use crate::routing::context::Context;
-
-/// What a request costs, in the currency of its payer's bill.
-struct Preview {
-    due: Money,
-    /// The increase of the charges for usage that is already counted.
-    usage_due: Option<Money>,
-    estimates: [Money; 2],
-    currency: Currency,
-    payer: Option<AccountId>,
-}
 
 /// Starts, changes or ends a subscription, or tells what that would cost.
 pub async fn change(
@@ -72,7 +60,7 @@ async fn attempt(
     wanted: &WireRequest,
     expected: Option<Money>,
 ) -> Result<(SubscriptionReply, Option<Command>), ApiError> {
-    let (mut proposal, reply, Preview { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
+    let (mut proposal, reply, Quote { due, currency, payer, .. }) = prepare(context, root, wanted).await?;
 
     // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
     if proposal.effective().is_none() {
@@ -124,7 +112,7 @@ async fn prepare(
     context: &Arc<Context>,
     root: &AccountId,
     wanted: &WireRequest,
-) -> Result<(Proposal, SubscriptionReply, Preview), ApiError> {
+) -> Result<(Proposal, SubscriptionReply, Quote), ApiError> {
     let comes_first = |other: &Purchase| {
         let buys = matches!(wanted.action.as_str(), "start" | "change") && !wanted.dry_run;
         buys && (*other.action == *Purchase::TOP_UP || wanted.after_payment && *other.id != *wanted.id)
@@ -159,7 +147,7 @@ async fn prepare(
         let after = proposal.terms(&row, &catalogue)?;
         let preview = preview(&source, &catalogue, [before.as_deref(), Some(&after)], (id, day, cycle));
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
-        let Preview { due, estimates, currency, .. } = preview;
+        let Quote { due, estimates, currency, .. } = preview;
         let is_at_once = proposal.contract().plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
         if is_paid_first && !(is_at_once && day == today) {
             return Err(ApiError::invalid(
@@ -202,43 +190,13 @@ fn preview(
     newest: &Catalogue,
     contracts: [Option<&Contract>; 2],
     (id, day, cycle): (&str, Timestamp, CycleId),
-) -> Result<Preview, FoldError> {
+) -> Result<Quote, FoldError> {
     let earlier = if cycle == source.fold.cycle { &source.earlier[..] } else { &[] };
     let mut input = after(source.fold.input(), earlier);
     if cycle != source.fold.cycle {
         input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
     }
-    let subscriber = contracts[1].and_then(|own| own.plans().find(|(own, _)| own.id.as_str() == id));
-    let payer = subscriber.and_then(|(own, _)| input.hierarchy.payer_of(own.who.account(), cycle));
-    let exchange =
-        contracts[1].zip(payer).and_then(|(own, payer)| own.exchange(payer, cycle, &input.hierarchy.calendar));
-
-    let exchange = payer.and_then(|payer| input.settled.get(payer)).cloned().unwrap_or(exchange);
-    let sum = |bills: &[BillBody], amount: fn(&BillBody) -> i128| {
-        bills.iter().filter(|bill| Some(&bill.payer) == payer).map(amount).sum::<i128>()
-    };
-    let [before, after] = contracts.map(|contract| {
-        let input = FoldInput { contract, ..input.clone() };
-        let bills = fold(&input)?;
-        let (estimate, listed) = (sum(&bills, |bill| bill.payable.0), sum(&bills, usage_at_list_prices));
-        let without_usage = match input.counters.is_empty() {
-            true => estimate,
-            false => sum(&fold(&FoldInput { counters: Vec::new(), ..input.clone() })?, |bill| bill.payable.0),
-        };
-        // An amount that a credit note has returned does not come back a second time.
-        let withheld = sum(&further(&input, bills, earlier)?, |bill| bill.already_refunded.0);
-        Ok([estimate, charged_ahead(&input, id, day)?.0 + withheld, listed, estimate - without_usage])
-    });
-    let (before, after) = (before?, after?);
-    let [_, due, listed, usage] = std::array::from_fn(|at| Money(after[at] - before[at]));
-    let currency = exchange.map_or(input.catalogue.currency, |exchange| exchange.to);
-    let usage_due = (listed > Money::ZERO).then_some(usage.max(Money::ZERO));
-    Ok(Preview { due, usage_due, estimates: [before[0], after[0]].map(Money), currency, payer: payer.cloned() })
-}
-
-fn usage_at_list_prices(bill: &BillBody) -> i128 {
-    let is_counted = |line: &&Line| line.kind() == LineKind::Usage && line.quantity.is_some();
-    bill.lines.iter().filter(is_counted).map(|line| line.amount.0).sum()
+    quote((&input, earlier), contracts, (id, day))
 }
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {

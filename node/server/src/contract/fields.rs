@@ -1,7 +1,7 @@
 //! How each field of the contract looks over HTTP: its name and its shape. `options.proto` states the rules.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use prost_reflect::{EnumDescriptor, EnumValueDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use reckoner_sdk::proto::Form;
@@ -21,6 +21,7 @@ pub struct Field {
     pub name: String,
     pub shape: Shape,
     forms: Vec<Form>,
+    members: OnceLock<&'static [Field]>,
 }
 
 /// What a value looks like.
@@ -70,6 +71,11 @@ impl Field {
         !is_elsewhere && !matches!(self.shape, Shape::Position | Shape::Freshness)
     }
 
+    /// The fields of its message, if it is one.
+    pub(super) fn members(&self) -> &'static [Field] {
+        self.members.get_or_init(|| if let Shape::Object(message) = &self.shape { of(message) } else { &[] })
+    }
+
     fn of(descriptor: FieldDescriptor) -> Field {
         let forms = option(&descriptor.options(), "form").and_then(|forms| Some(forms.as_list()?.to_vec()));
         let forms: Vec<Form> =
@@ -92,6 +98,6 @@ impl Field {
         // Only embedded JSON is renamed; elsewhere protobuf's own JSON names are in camel case.
         let name = if shape == Shape::Json { descriptor.json_name() } else { descriptor.name() };
         let name = name.strip_suffix("_ns").unwrap_or(name).to_owned();
-        Field { descriptor, name, shape, forms }
+        Field { descriptor, name, shape, forms, members: OnceLock::new() }
     }
 }

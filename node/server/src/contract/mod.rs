@@ -5,4 +5,5 @@ pub mod calls;
 pub mod fields;
 pub mod json_in;
 pub mod json_out;
+pub(crate) mod json_writer;
 pub mod openapi;

@@ -31,7 +31,21 @@ pub async fn unary(
     call: &'static Call,
     request: &DynamicMessage,
 ) -> Result<DynamicMessage, Status> {
-    let mut answers = streaming(context, caller, call, request).await?;
+    decode(call, unary_encoded(context, caller, call, request).await?)
+}
+
+pub fn decode(call: &Call, answer: Bytes) -> Result<DynamicMessage, Status> {
+    DynamicMessage::decode(call.method.output(), answer).map_err(|error| Status::internal(error.to_string()))
+}
+
+/// The same as protobuf.
+pub async fn unary_encoded(
+    context: &Arc<Context>,
+    caller: &Caller,
+    call: &'static Call,
+    request: &DynamicMessage,
+) -> Result<Bytes, Status> {
+    let mut answers = follow_redirects(context, caller, call, request).await?;
     let answer = answers.next().await.unwrap_or_else(|| Err(Status::unknown("the call ended without a response")))?;
     // A stream that is dropped before its end is reset, which costs its connection goodwill.
     answers.next().await;
@@ -45,11 +59,25 @@ pub async fn streaming(
     call: &'static Call,
     request: &DynamicMessage,
 ) -> Result<BoxStream<DynamicMessage>, Status> {
+    // As over gRPC, an error ends the stream.
+    let answers =
+        stream::try_unfold(follow_redirects(context, caller, call, request).await?, move |mut answers| async move {
+            answers.next().await.map(|answer| Ok((decode(call, answer?)?, answers))).transpose()
+        });
+    Ok(answers.boxed())
+}
+
+async fn follow_redirects(
+    context: &Arc<Context>,
+    caller: &Caller,
+    call: &'static Call,
+    request: &DynamicMessage,
+) -> Result<BoxStream<Bytes>, Status> {
     let (message, deadline) = (Bytes::from(request.encode_to_vec()), Instant::now() + PATIENCE);
     let mut address = context.address.clone();
-    let answers = loop {
+    loop {
         let status = match send(context, &address, caller, call, message.clone()).await {
-            Ok(answers) => break answers,
+            Ok(answers) => return Ok(answers),
             Err(status) => status,
         };
         let Error::Unavailable { redirect, .. } = Error::from_status(&status) else { return Err(status) };
@@ -65,15 +93,7 @@ pub async fn streaming(
                 named.unwrap_or_else(|| context.client.routes().any())
             }
         };
-    };
-    let decode = move |bytes: Bytes| {
-        DynamicMessage::decode(call.method.output(), bytes).map_err(|error| Status::internal(error.to_string()))
-    };
-    // As over gRPC, an error ends the stream.
-    let answers = stream::try_unfold(answers, move |mut answers| async move {
-        answers.next().await.map(|answer| Ok((decode(answer?)?, answers))).transpose()
-    });
-    Ok(answers.boxed())
+    }
 }
 
 async fn send(

@@ -7,12 +7,14 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use prost_reflect::{DynamicMessage, Value};
 use reckoner_sdk::proto::{FilePart, Form, Freshness};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::placement::slot_of;
+use serde::Deserialize;
 use serde_json::Value as Json;
 use tonic::Status;
 use tonic::codegen::BoxStream;
@@ -25,7 +27,7 @@ use crate::apply::upgrade::check_if_match_supported;
 use crate::contract::calls::{Call, Route};
 use crate::contract::fields::{self, Field, Shape};
 use crate::contract::json_in::{self, Faults};
-use crate::contract::json_out;
+use crate::contract::{json_out, json_writer};
 use crate::gate::caller::Caller;
 use crate::gate::check::Gate;
 use crate::routing::context::Context;
@@ -66,9 +68,9 @@ pub async fn answer(
         });
         return Ok(event_stream(events));
     }
-    let answer = forward::unary(context, caller, call, &request).await.map_err(Problem::from);
+    let answer = forward::unary_encoded(context, caller, call, &request).await.map_err(Problem::from);
     gate.leave_call(caller, entry, result_of(&answer)).await;
-    Ok(response_of(parts, &answer?, wants_csv))
+    Ok(response_of(parts, call, answer?, wants_csv)?)
 }
 
 /// One server-sent event.
@@ -238,29 +240,43 @@ fn set_from_headers(
     }
 }
 
+/// The members of an answer that decide its status and its headers.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Outcome {
+    state: Json,
+    verdict: Json,
+    refused: Json,
+    etag: Json,
+    job: Json,
+}
+
 /// The status is the worst that the answer says.
-fn response_of(parts: &Parts, answer: &DynamicMessage, wants_csv: bool) -> Response {
-    let positions = json_out::positions(answer);
-    if let Some(csv) = wants_csv.then(|| json_out::csv(answer)).flatten() {
-        return body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions);
+fn response_of(parts: &Parts, call: &Call, answer: Bytes, wants_csv: bool) -> Result<Response, Status> {
+    if wants_csv {
+        let answer = forward::decode(call, answer)?;
+        let (csv, positions) = (json_out::csv(&answer).unwrap_or_default(), json_out::positions(&answer));
+        return Ok(body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions));
     }
-    let json = Json::from(json_out::object(answer));
-    let status = match json["state"].as_str().or(json["verdict"].as_str()) {
+    let message = call.method.output();
+    let (text, positions) =
+        json_writer::write(&message, &answer).ok_or_else(|| Status::internal("the response cannot be read"))?;
+    let has_outcome = parts.method != "GET" || message.get_field_by_name("etag").is_some();
+    let outcome: Outcome = has_outcome.then(|| serde_json::from_slice(&text).ok()).flatten().unwrap_or_default();
+    let status = match outcome.state.as_str().or(outcome.verdict.as_str()) {
         _ if parts.method == "GET" => StatusCode::OK,
         Some("running" | "closing") => StatusCode::ACCEPTED,
         Some("created") => StatusCode::CREATED,
-        _ if json["refused"].as_u64() > Some(0) => StatusCode::UNPROCESSABLE_ENTITY,
+        _ if outcome.refused.as_u64() > Some(0) => StatusCode::UNPROCESSABLE_ENTITY,
         _ => StatusCode::OK,
     };
-    let mut text = serde_json::to_vec(&json).expect("a JSON value serializes");
-    text.push(b'\n');
     let mut response = body::respond(parts, status, JSON, text, &positions);
-    if let Some(etag) = json["etag"].as_str() {
+    if let Some(etag) = outcome.etag.as_str() {
         response.headers_mut().insert(header::ETAG, format!("\"{etag}\"").parse().expect("it is hexadecimal"));
     }
-    if let Some(job) = json["job"].as_str().filter(|_| status == StatusCode::ACCEPTED) {
+    if let Some(job) = outcome.job.as_str().filter(|_| status == StatusCode::ACCEPTED) {
         let location = format!("/v1/jobs/{}", utf8_percent_encode(job, NON_ALPHANUMERIC));
         response.headers_mut().insert(header::LOCATION, location.parse().expect("it is encoded"));
     }
-    response
+    Ok(response)
 }

@@ -1,0 +1,167 @@
+//! Writes an encoded reply as the JSON of [`super::json_out::object`], without building a message or a JSON tree.
+//! Building those costs more than rating a small customer.
+
+use prost::Message as _;
+use prost::encoding::{WireType, decode_key, decode_varint};
+use prost_reflect::{Kind, MessageDescriptor};
+use reckoner_sdk::proto::Position;
+use reckoner_shard::base::hash::hex;
+use reckoner_shard::base::time::Timestamp;
+use serde::Serialize;
+
+use super::fields::{self, Field, Shape};
+
+/// One value on the wire: a number, or else bytes.
+#[derive(Clone, Copy, Default)]
+struct WireValue<'b> {
+    tag: u32,
+    number: u64,
+    bytes: Option<&'b [u8]>,
+}
+
+#[derive(Default)]
+struct JsonWriter<'b> {
+    text: Vec<u8>,
+    /// The values of the message that is being written, after those of its parents. Each message's are sorted by tag.
+    values: Vec<WireValue<'b>>,
+    positions: Vec<Position>,
+}
+
+/// The JSON with a final line feed, and the positions at the top of the message. `None` if the bytes are invalid.
+pub fn write(message: &MessageDescriptor, bytes: &[u8]) -> Option<(Vec<u8>, Vec<Position>)> {
+    let mut writer = JsonWriter { text: Vec::with_capacity(3 * bytes.len() + 128), ..JsonWriter::default() };
+    writer.object(fields::of(message), bytes)?;
+    writer.text.push(b'\n');
+    Some((writer.text, writer.positions))
+}
+
+impl<'b> JsonWriter<'b> {
+    fn object(&mut self, fields: &[Field], mut bytes: &'b [u8]) -> Option<()> {
+        let (first, is_top) = (self.values.len(), self.text.is_empty());
+        while !bytes.is_empty() {
+            let ((tag, wire_type), number) = (decode_key(&mut bytes).ok()?, decode_varint(&mut bytes).ok()?);
+            let content = match wire_type {
+                WireType::Varint => None,
+                WireType::LengthDelimited => Some(bytes.split_off(..number as usize)?),
+                _ => return None,
+            };
+            self.values.push(WireValue { tag, number, bytes: content });
+        }
+        self.values[first..].sort_by_key(|value| value.tag);
+
+        self.text.push(b'{');
+        for field in fields {
+            let tag = field.descriptor.number();
+            let [from, until] =
+                [tag, tag + 1].map(|tag| first + self.values[first..].partition_point(|value| value.tag < tag));
+            if is_top && matches!(field.shape, Shape::Position) {
+                self.positions
+                    .extend(self.values[from..until].iter().filter_map(|value| Position::decode(value.bytes?).ok()));
+            }
+            if !field.is_member() || from == until && field.descriptor.supports_presence() {
+                continue;
+            }
+            for part in [b"\"", field.name.as_bytes(), b"\":"] {
+                self.text.extend_from_slice(part);
+            }
+            if field.descriptor.is_list() {
+                self.text.push(b'[');
+                (from..until).try_for_each(|position| self.items(field, self.values[position]))?;
+                self.close(b']');
+            } else {
+                self.value(field, self.values[from..until].last().copied().unwrap_or_default())?;
+            }
+            self.text.push(b',');
+        }
+        self.close(b'}');
+        self.values.truncate(first);
+        Some(())
+    }
+
+    fn close(&mut self, bracket: u8) {
+        self.text.pop_if(|last| *last == b',');
+        self.text.push(bracket);
+    }
+
+    /// One value on the wire can hold many numbers of a list.
+    fn items(&mut self, field: &Field, value: WireValue<'b>) -> Option<()> {
+        let is_number = matches!(field.shape, Shape::Flag | Shape::Integer(..) | Shape::Instant | Shape::Word(_));
+        let Some(mut packed) = value.bytes.filter(|_| is_number) else {
+            return self.value(field, value).map(|()| self.text.push(b','));
+        };
+        while !packed.is_empty() {
+            self.items(field, WireValue { number: decode_varint(&mut packed).ok()?, ..WireValue::default() })?;
+        }
+        Some(())
+    }
+
+    fn value(&mut self, field: &Field, WireValue { number, bytes, .. }: WireValue<'b>) -> Option<()> {
+        let bytes = bytes.unwrap_or_default();
+        match &field.shape {
+            Shape::Text => self.scalar(str::from_utf8(bytes).ok()?),
+            Shape::Flag => self.scalar(number != 0),
+            Shape::Integer(0, _) => self.scalar(number),
+            Shape::Integer(..) if field.descriptor.kind() == Kind::Sint64 => {
+                self.scalar((number >> 1) as i64 ^ -((number & 1) as i64))
+            }
+            Shape::Integer(..) => self.scalar(number as i64),
+            Shape::Instant => self.scalar(Timestamp(number as i64).to_string()),
+            Shape::Bytes => self.scalar(hex(bytes)),
+            Shape::Json => self.scalar(serde_json::from_slice::<serde_json::Value>(bytes).unwrap_or_default()),
+            Shape::Word(kind) => {
+                self.scalar(fields::words(kind).into_iter().find(|word| word.1 == number as i32).map(|word| word.0))
+            }
+            Shape::Object(_) => self.object(field.members(), bytes),
+            Shape::Position | Shape::Freshness => None,
+        }
+    }
+
+    fn scalar(&mut self, value: impl Serialize) -> Option<()> {
+        serde_json::to_writer(&mut self.text, &value).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost_reflect::{DynamicMessage, Value};
+    use rand::rngs::SmallRng;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+    use crate::contract::calls::CALLS;
+    use crate::contract::json_out;
+
+    fn draw(kind: &Kind, depth: u32, random: &mut SmallRng) -> Value {
+        let text = ["", "a \"b\",\n€", r#"{"z": [1], "a": null}"#][random.random_range(0..3)];
+        match kind {
+            Kind::Message(descriptor) => {
+                let mut message = DynamicMessage::new(descriptor.clone());
+                for field in descriptor.fields().filter(|_| depth < 4) {
+                    let mut items =
+                        Vec::from_iter((0..random.random_range(0..3)).map(|_| draw(&field.kind(), depth + 1, random)));
+                    let value = if field.is_list() { Some(Value::List(items)) } else { items.pop() };
+                    value.into_iter().for_each(|value| message.set_field(&field, value));
+                }
+                Value::Message(message)
+            }
+            Kind::String => Value::String(text.into()),
+            Kind::Bytes => Value::Bytes(text.into()),
+            Kind::Bool => Value::Bool(random.random()),
+            Kind::Uint32 => Value::U32(random.random()),
+            Kind::Uint64 => Value::U64(random.random()),
+            Kind::Enum(_) => Value::EnumNumber(random.random_range(0..4)),
+            _ => Value::I64(random.random::<i32>().into()),
+        }
+    }
+
+    #[test]
+    fn every_reply_has_the_same_json_as_its_message() {
+        let mut random = SmallRng::seed_from_u64(1);
+        for descriptor in CALLS.iter().map(|call| call.method.output()).cycle().take(10 * CALLS.len()) {
+            let Value::Message(message) = draw(&Kind::Message(descriptor.clone()), 0, &mut random) else { panic!() };
+            let (text, positions) = write(&descriptor, &message.encode_to_vec()).unwrap();
+            let expected = format!("{}\n", serde_json::Value::from(json_out::object(&message)));
+            assert_eq!((String::from_utf8(text).unwrap(), positions), (expected, json_out::positions(&message)));
+        }
+    }
+}

@@ -161,7 +161,7 @@ impl Applier {
         let count = entries.len();
         let begin = Instant::now();
         let applied = self.machine.get_mut().apply(entries).await;
-        self.shared.replay_work.add(0, begin.elapsed());
+        self.shared.replay_work.add(0, self.machine.get_mut().work_time().unwrap_or_else(|| begin.elapsed()));
         let outcomes = match applied {
             Ok(outcomes) if outcomes.len() == count => outcomes,
             Ok(outcomes) => {

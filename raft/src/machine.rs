@@ -4,6 +4,7 @@
 //! Nothing here knows what the bytes mean, how they were agreed on, or where snapshots are kept.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -48,6 +49,12 @@ pub trait Machine: Send + 'static {
     /// The same entries in any batching must give the same state and outcomes. On `Err` the group stops on this
     /// replica and answers nobody.
     fn apply(&mut self, entries: Vec<CommittedEntry>) -> BoxFuture<'_, Result<Vec<Bytes>, Halt>>;
+
+    /// The time that the last [`Machine::apply`] spent on its entries, without waiting for its turn. It predicts how
+    /// long a replay takes, and so decides when a snapshot is due. With `None`, the whole call counts.
+    fn work_time(&self) -> Option<Duration> {
+        None
+    }
 
     /// A cheap immutable view at the last applied entry. Entries wait while this runs, not while the view is written.
     fn freeze(&mut self) -> BoxFuture<'_, Result<Box<dyn Frozen>, Halt>>;

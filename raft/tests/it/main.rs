@@ -6,3 +6,4 @@ mod harness;
 mod memory;
 mod offline;
 mod pledge;
+mod snapshot_timing;

@@ -67,8 +67,8 @@ pub(super) const TURNS: usize = 64;
 
 /// What the actor is asked.
 pub enum Message {
-    /// Apply committed entries and answer one outcome each.
-    Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<Vec<Bytes>, Halt>> },
+    /// Apply committed entries and answer one outcome each, with the time that this took.
+    Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<(Vec<Bytes>, Duration), Halt>> },
     /// A view at the last applied entry: of some slots, or of all.
     View { slots: Option<Vec<Slot>>, reply: oneshot::Sender<Read> },
     /// Replace the state by a snapshot.
@@ -183,8 +183,8 @@ impl Actor for ShardActor {
 }
 
 impl ActorState {
-    async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Halt> {
-        let mut outcomes = Vec::with_capacity(entries.len());
+    async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<(Vec<Bytes>, Duration), Halt> {
+        let (mut outcomes, begun) = (Vec::with_capacity(entries.len()), Instant::now());
         let mut cut = NewCuts::default();
         for entry in entries {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
@@ -196,7 +196,7 @@ impl ActorState {
             self.counted_at = self.position.index;
             self.parts.limits.store(Arc::new(self.state.limits()));
         }
-        Ok(outcomes)
+        Ok((outcomes, begun.elapsed()))
     }
 
     /// Begins to fold cut cycles and billing runs.
@@ -510,12 +510,13 @@ pub async fn start(
 
 /// The actor as a machine of replication.
 pub fn machine(actor: &ActorRef<Message>, bills: &Arc<WriteBehind>) -> Box<dyn Machine> {
-    Box::new(ShardMachine { actor: actor.clone(), bills: bills.clone() })
+    Box::new(ShardMachine { actor: actor.clone(), bills: bills.clone(), work_time: Duration::ZERO })
 }
 
 struct ShardMachine {
     actor: ActorRef<Message>,
     bills: Arc<WriteBehind>,
+    work_time: Duration,
 }
 
 impl ShardMachine {
@@ -529,7 +530,15 @@ impl ShardMachine {
 
 impl Machine for ShardMachine {
     fn apply(&mut self, entries: Vec<CommittedEntry>) -> BoxFuture<'_, Result<Vec<Bytes>, Halt>> {
-        Box::pin(async move { self.ask(|reply| Message::Apply { entries, reply }).await? })
+        Box::pin(async move {
+            let (outcomes, work_time) = self.ask(|reply| Message::Apply { entries, reply }).await??;
+            self.work_time = work_time;
+            Ok(outcomes)
+        })
+    }
+
+    fn work_time(&self) -> Option<Duration> {
+        Some(self.work_time)
     }
 
     fn freeze(&mut self) -> BoxFuture<'_, Result<Box<dyn Frozen>, Halt>> {

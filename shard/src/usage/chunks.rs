@@ -57,7 +57,7 @@ impl<T: Clone> Chunk<T> {
 /// Adds an item to a chunk. Its room doubles, but never beyond [`CHUNK`], whatever length a copy left it with.
 pub fn push_within<T>(items: &mut Vec<T>, item: T) {
     if items.len() == items.capacity() {
-        items.reserve_exact((items.len() + 1).next_power_of_two().max(4) - items.len());
+        items.reserve_exact((items.len() + 1).next_power_of_two() - items.len());
     }
     items.push(item);
 }

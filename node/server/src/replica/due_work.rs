@@ -11,12 +11,18 @@ use reckoner_shard::usage::id_runs::IdRun;
 
 use super::folds::Folds;
 
-/// The customers that one step unpacks or packs.
-const UNPACKED_MAX: usize = 1_024;
+/// A check unpacks customers for only one in this many steps. The other steps issue the bills of earlier cuts, which
+/// would otherwise stay in memory until every due customer is cut.
+const UNPACKED_SHARE: usize = 4;
+
+/// The customers that one step packs.
 const PACKED_MAX: usize = 128;
 
+/// The customers that one check lists for an estimate of their spend.
+const SPEND_CHECKS_MAX: usize = 1_024;
+
 /// While the bills of this many customers are being computed, no packed customer is cut.
-const RUNNING_FOLDS_MAX: usize = 4_096;
+const RUNNING_FOLDS_MAX: usize = 256;
 
 const _: () = assert!(
     cfg!(all(target_pointer_width = "64", target_endian = "little")),
@@ -57,9 +63,9 @@ pub(super) fn find_due(
 ) -> DueNow {
     again.iter().for_each(|root| state.look_again(root));
     let has_room = folds.running() < RUNNING_FOLDS_MAX;
-    state.limit_unpacking(Some(if has_room { UNPACKED_MAX } else { 0 }));
+    state.limit_unpacking(Some(if has_room { max.div_ceil(UNPACKED_SHARE) } else { 0 }));
     let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
-    if state.limit_unpacking(Some(UNPACKED_MAX)) == Some(0) && has_room {
+    if state.limit_unpacking(Some(SPEND_CHECKS_MAX)) == Some(0) && has_room {
         folds.wake.notify_one();
     }
     let SpendChecks { thresholds, top_ups } =

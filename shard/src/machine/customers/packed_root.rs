@@ -10,6 +10,7 @@ use prost::Message;
 
 use super::root_row::RootRow;
 use crate::account::tree::Hierarchy;
+use crate::base::block_bytes::BlockBytes;
 use crate::base::time::CycleId;
 use crate::machine::encoding::snapshot_root::{row_from_wire, row_to_wire};
 use crate::machine::encoding::wire_state;
@@ -46,7 +47,7 @@ impl UseLog {
 #[derive(Clone, Debug)]
 pub struct PackedRoot {
     pub(in crate::machine) hierarchy: Arc<Hierarchy>,
-    pub(in crate::machine) bytes: Arc<[u8]>,
+    pub(in crate::machine) bytes: BlockBytes,
     pub(in crate::machine) summary: Summary,
     pub(super) series: u32,
     pub(super) newest: u32,
@@ -121,8 +122,8 @@ impl PackedRoot {
         };
         // A copy has no spare capacity.
         let (hierarchy, RootRow { series, newest, .. }) = (Arc::new(Hierarchy::clone(&row.hierarchy)), row);
-        let (series, newest, uses) = (*series, *newest, uses.clone());
-        PackedRoot { hierarchy, bytes: bytes.into(), summary, series, newest, row: OnceLock::new(), number, uses }
+        let (series, newest, uses, bytes) = (*series, *newest, uses.clone(), BlockBytes::new(bytes));
+        PackedRoot { hierarchy, bytes, summary, series, newest, row: OnceLock::new(), number, uses }
     }
 
     /// Unpacks the row, and keeps it for further readers.
@@ -138,7 +139,8 @@ impl PackedRoot {
     }
 
     fn unpack(&self) -> RootRow {
-        let fields = decompress(&self.bytes).and_then(|bytes| wire_state::Root::decode(&bytes[..]).map_err(text));
+        let fields =
+            decompress(&self.bytes.to_vec()).and_then(|bytes| wire_state::Root::decode(&bytes[..]).map_err(text));
         let row = fields.and_then(|fields| row_from_wire(&fields, self.hierarchy.clone()));
         RootRow { series: self.series, newest: self.newest, ..row.expect("the bytes were made from a row") }
     }

@@ -67,8 +67,10 @@ pub(super) const TURNS: usize = 64;
 
 /// What the actor is asked.
 pub enum Message {
-    /// Apply committed entries and answer one outcome each, with the time that this took.
-    Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<(Vec<Bytes>, Duration), Halt>> },
+    /// Apply committed entries and answer one outcome each.
+    Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<Vec<Bytes>, Halt>> },
+    /// Like `Apply`, and also answer how long the entries took, without their wait in the mailbox.
+    TimedApply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<(Result<Vec<Bytes>, Halt>, Duration)> },
     /// A view at the last applied entry: of some slots, or of all.
     View { slots: Option<Vec<Slot>>, reply: oneshot::Sender<Read> },
     /// Replace the state by a snapshot.
@@ -168,6 +170,10 @@ impl Actor for ShardActor {
         // Whoever asked may have gone; then the answer is nobody's.
         match message {
             Message::Apply { entries, reply } => drop(reply.send(owned.apply(entries).await)),
+            Message::TimedApply { entries, reply } => {
+                let begun = Instant::now();
+                drop(reply.send((owned.apply(entries).await, begun.elapsed())))
+            }
             Message::View { slots, reply } => drop(reply.send(owned.read(slots.as_deref()))),
             Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
@@ -183,8 +189,8 @@ impl Actor for ShardActor {
 }
 
 impl ActorState {
-    async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<(Vec<Bytes>, Duration), Halt> {
-        let (mut outcomes, begun) = (Vec::with_capacity(entries.len()), Instant::now());
+    async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Halt> {
+        let mut outcomes = Vec::with_capacity(entries.len());
         let mut cut = NewCuts::default();
         for entry in entries {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
@@ -196,7 +202,7 @@ impl ActorState {
             self.counted_at = self.position.index;
             self.parts.limits.store(Arc::new(self.state.limits()));
         }
-        Ok((outcomes, begun.elapsed()))
+        Ok(outcomes)
     }
 
     /// Begins to fold cut cycles and billing runs.
@@ -531,9 +537,9 @@ impl ShardMachine {
 impl Machine for ShardMachine {
     fn apply(&mut self, entries: Vec<CommittedEntry>) -> BoxFuture<'_, Result<Vec<Bytes>, Halt>> {
         Box::pin(async move {
-            let (outcomes, work_time) = self.ask(|reply| Message::Apply { entries, reply }).await??;
+            let (outcomes, work_time) = self.ask(|reply| Message::TimedApply { entries, reply }).await?;
             self.work_time = work_time;
-            Ok(outcomes)
+            outcomes
         })
     }
 

@@ -39,7 +39,12 @@ impl Hierarchy {
         Hierarchy { wave, ..self }
     }
 
-    /// Gives what [`Hierarchy::single`] has made to another customer.
+    /// Whether the root is its only account and the only payer that it ever had.
+    pub(crate) fn is_single(&self) -> bool {
+        self.payers == std::slice::from_ref(&self.root) && matches!(&self.accounts[..], [only] if only.id == self.root)
+    }
+
+    /// Gives the hierarchy of a single account to another customer.
     pub(crate) fn rename_single(&mut self, root: &AccountId) {
         (self.root, self.payers[0], self.accounts[0].id) = (root.clone(), root.clone(), root.clone());
     }

@@ -9,6 +9,7 @@ use lz4_flex::block::{compress_prepend_size_with_dict, decompress_with_dict, unc
 use prost::Message;
 
 use super::root_row::RootRow;
+use crate::account::packed_hierarchy::PackedHierarchy;
 use crate::account::tree::Hierarchy;
 use crate::base::block_bytes::BlockBytes;
 use crate::base::time::CycleId;
@@ -46,7 +47,7 @@ impl UseLog {
 /// A packed customer. It is not halted or deleted, and none of its bills is being computed or has failed.
 #[derive(Clone, Debug)]
 pub struct PackedRoot {
-    pub(in crate::machine) hierarchy: Arc<Hierarchy>,
+    pub(in crate::machine) hierarchy: PackedHierarchy,
     pub(in crate::machine) bytes: BlockBytes,
     pub(in crate::machine) summary: Summary,
     pub(super) series: u32,
@@ -120,8 +121,7 @@ impl PackedRoot {
             is_storable: cycles.storable().is_some(),
             may_become_plain: row.may_become_plain(),
         };
-        // A copy has no spare capacity.
-        let (hierarchy, RootRow { series, newest, .. }) = (Arc::new(Hierarchy::clone(&row.hierarchy)), row);
+        let (hierarchy, RootRow { series, newest, .. }) = (PackedHierarchy::new(&row.hierarchy), row);
         let (series, newest, uses, bytes) = (*series, *newest, uses.clone(), BlockBytes::new(bytes));
         PackedRoot { hierarchy, bytes, summary, series, newest, row: OnceLock::new(), number, uses }
     }
@@ -134,6 +134,17 @@ impl PackedRoot {
         })
     }
 
+    /// The hierarchy, kept like the row.
+    pub(super) fn kept_hierarchy(&self) -> &Arc<Hierarchy> {
+        self.hierarchy.get(|| self.uses.add(self.number))
+    }
+
+    /// Frees what readers have unpacked.
+    pub(super) fn release(&mut self) {
+        self.row.take();
+        self.hierarchy.release();
+    }
+
     pub(super) fn peek(&self) -> Cow<'_, RootRow> {
         self.row.get().map_or_else(|| Cow::Owned(self.unpack()), |row| Cow::Borrowed(&**row))
     }
@@ -141,7 +152,7 @@ impl PackedRoot {
     fn unpack(&self) -> RootRow {
         let fields =
             decompress(&self.bytes.to_vec()).and_then(|bytes| wire_state::Root::decode(&bytes[..]).map_err(text));
-        let row = fields.and_then(|fields| row_from_wire(&fields, self.hierarchy.clone()));
+        let row = fields.and_then(|fields| row_from_wire(&fields, self.hierarchy.peek()));
         RootRow { series: self.series, newest: self.newest, ..row.expect("the bytes were made from a row") }
     }
 }

@@ -1,5 +1,5 @@
-//! One customer in any of its forms. Only `exception`, `row` and `cycles` keep a packed customer unpacked, so a scan of
-//! all customers must not call those.
+//! One customer in any of its forms. Only `exception`, `row`, `cycles` and `own_hierarchy` keep parts of a packed
+//! customer unpacked, so a scan of all customers must not call those.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -55,12 +55,18 @@ impl Root {
 
     pub fn hierarchy(&self) -> Arc<Hierarchy> {
         let of_plain = |plain: &PlainRoot| plain.own_hierarchy().cloned().unwrap_or_else(|| plain.hierarchy().into());
-        self.by_hierarchy(of_plain, Arc::clone)
+        self.by_form(of_plain, |row| row.hierarchy.clone(), |packed| packed.hierarchy.peek())
     }
 
     /// `None` for a plain customer with one account.
     pub fn own_hierarchy(&self) -> Option<&Arc<Hierarchy>> {
-        self.by_hierarchy(PlainRoot::own_hierarchy, Some)
+        self.by_form(PlainRoot::own_hierarchy, |row| Some(&row.hierarchy), |packed| Some(packed.kept_hierarchy()))
+    }
+
+    /// The same for a reader of settings, such as the end date. The account names in it may be placeholders.
+    #[doc(hidden)]
+    pub fn settings(&self) -> Option<&Hierarchy> {
+        self.by_settings(|plain| plain.own_hierarchy().map(Arc::as_ref), Some)
     }
 
     pub fn cycles(&self) -> Arc<Cycles> {
@@ -68,7 +74,7 @@ impl Root {
     }
 
     pub fn name(&self) -> &AccountId {
-        self.by_hierarchy(|plain| &plain.name, |hierarchy| &hierarchy.root)
+        self.by_form(|plain| &plain.name, |row| &row.hierarchy.root, |packed| &packed.hierarchy.name)
     }
 
     /// Number of its catalogue in the slot.
@@ -78,11 +84,11 @@ impl Root {
 
     /// Its migration wave.
     pub fn wave(&self) -> Option<&WaveName> {
-        self.by_hierarchy(PlainRoot::wave, |hierarchy| hierarchy.wave.as_ref())
+        self.by_settings(PlainRoot::wave, |hierarchy| hierarchy.wave.as_ref())
     }
 
     pub fn calendar(&self) -> &Calendar {
-        self.by_hierarchy(|_| &UTC, |hierarchy| &hierarchy.calendar)
+        self.by_settings(|_| &UTC, |hierarchy| &hierarchy.calendar)
     }
 
     pub fn first(&self) -> CycleId {
@@ -168,12 +174,12 @@ impl Root {
     }
 
     #[inline]
-    fn by_hierarchy<'r, T>(
+    fn by_settings<'r, T>(
         &'r self,
         of_plain: impl FnOnce(&'r PlainRoot) -> T,
-        of_other: impl Fn(&'r Arc<Hierarchy>) -> T,
+        of_other: impl Fn(&'r Hierarchy) -> T,
     ) -> T {
-        self.by_form(of_plain, |row| of_other(&row.hierarchy), |packed| of_other(&packed.hierarchy))
+        self.by_form(of_plain, |row| of_other(&row.hierarchy), |packed| of_other(&packed.hierarchy.template))
     }
 
     #[inline]

@@ -247,7 +247,7 @@ impl Roots {
     pub(in crate::machine) fn pack(&mut self, number: u32) {
         let (Some(uses), Some(root)) = (&self.uses, self.all.get_mut(number as usize)) else { return };
         match root {
-            Root::Packed(packed) => drop(Arc::make_mut(packed).row.take()),
+            Root::Packed(packed) => Arc::make_mut(packed).release(),
             Root::Exception(row) if row.can_be_packed() => {
                 *root = Root::Packed(Arc::new(PackedRoot::new(row, &compress(row), number, uses)));
             }

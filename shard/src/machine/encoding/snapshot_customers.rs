@@ -19,15 +19,15 @@ pub(super) fn write_customers(roots: &Roots, put: &mut dyn FnMut(SlotPart)) {
     let mut zones: BTreeMap<&[u8], u32> = BTreeMap::new();
     for root in (0..roots.len() as u32).map(|number| &roots[number]) {
         let of_bytes = |packed| wire_state::Root { packed, ..Default::default() };
-        let (hierarchy, mut row) = match root {
+        let mut row = match root {
             Root::Plain(_) => continue,
-            Root::Packed(packed) => (&packed.hierarchy, of_bytes(packed.bytes.to_vec())),
-            Root::Exception(row) if roots.packs() && row.can_be_packed() => (&row.hierarchy, of_bytes(compress(row))),
-            Root::Exception(row) => (&row.hierarchy, row_to_wire(row)),
+            Root::Packed(packed) => of_bytes(packed.bytes.to_vec()),
+            Root::Exception(row) if roots.packs() && row.can_be_packed() => of_bytes(compress(row)),
+            Root::Exception(row) => row_to_wire(row),
         };
-        let (mut parts, mut part) = (hierarchy.parts(), SlotPart::default());
-        if roots.packs() && !hierarchy.calendar.is_default() {
-            let (zone, count) = (hierarchy.calendar.packed_zone(), zones.len() as u32);
+        let (mut parts, mut part) = (root.hierarchy().parts(), SlotPart::default());
+        if roots.packs() && !root.calendar().is_default() {
+            let (zone, count) = (root.calendar().packed_zone(), zones.len() as u32);
             let position = *zones.entry(zone).or_insert(count);
             part.zones.extend((position == count).then(|| zone.to_vec()));
             (row.zone, row.billing_day) = (Some(position), std::mem::take(&mut parts.calendar).day().into());

@@ -290,7 +290,7 @@ fn restore_roots(data: &mut SlotData, part: &mut wire_state::SlotPart, profiles:
         };
         let root = &data.roots[number];
         let catalogue = data.catalogues.get(usize::from(root.catalogue()));
-        let is_known = catalogue.is_some_and(|name| root.own_hierarchy().is_none_or(|tree| tree.catalogue == *name));
+        let is_known = catalogue.is_some_and(|name| root.settings().is_none_or(|tree| tree.catalogue == *name));
         if !is_known || data.roots.len() > Meta::ROOTS_MAX {
             return Err("a customer refers to a missing catalogue, or the slot has too many customers".to_owned());
         }

@@ -305,7 +305,7 @@ impl State {
             (known.thresholds_at, known.is_written) = (now, false);
             for (root, checked) in &mut known.with_threshold {
                 let (customer, activity) = (&data.roots[*root], data.activity(*root, now));
-                if customer.own_hierarchy().is_some_and(|hierarchy| hierarchy.interim.spend.is_some()) {
+                if customer.settings().is_some_and(|hierarchy| hierarchy.interim.spend.is_some()) {
                     let catalogues = Catalogues(&self.catalogues, &self.compiled);
                     checks.thresholds.extend(customer.peek().threshold(data.slot, catalogues, now));
                 }

@@ -252,7 +252,7 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
 pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
     row.check_not_halted()?;
     let (root, open) = (row.name(), row.open().ordinal());
-    if let Some(day) = row.own_hierarchy().and_then(|hierarchy| hierarchy.end_reached(start)) {
+    if let Some(day) = row.settings().and_then(|hierarchy| hierarchy.end_reached(start)) {
         let detail = format!(
             "customer '{root}' accepts no usage from its end date, {}, but the usage time is {start}; stop sending \
              usage for this customer",

@@ -86,8 +86,8 @@ impl Survey {
         let cohorts =
             data.roots.cohorts().map(|(own, size)| (own.until, own.until.end(), own.cut.is_some(), own.grace, size));
         let active = data.roots.not_plain().map(|(_, root)| (root, root.closing().unwrap_or(root.open())));
-        let exceptions = active.filter(|(root, cycle)| !root.is_after_end(*cycle)).map(|(root, cycle)| {
-            (cycle, root.calendar().instants(cycle).until, root.closing().is_some(), root.hierarchy().grace, 1)
+        let exceptions = active.filter(|(root, cycle)| !root.is_after_end(*cycle)).filter_map(|(root, cycle)| {
+            Some((cycle, root.calendar().instants(cycle).until, root.closing().is_some(), root.settings()?.grace, 1))
         });
         let mut oldest = CycleId::LAST;
         for (cycle, end, is_closing, grace, customers) in cohorts.chain(exceptions) {

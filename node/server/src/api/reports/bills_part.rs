@@ -113,7 +113,7 @@ fn bills_of(
         let contracts = month.contracts(root)?;
         own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
     }
-    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.own_hierarchy().is_some() {
+    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.settings().is_some() {
         own.hierarchy = root.hierarchy().document(Some(month.cycle())).canonical().into();
     }
     Some(own)

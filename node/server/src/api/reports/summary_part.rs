@@ -115,7 +115,7 @@ fn from_slot(
 
 /// Shadow bills charge nobody, so a summary leaves them out, like their estimates.
 fn is_shadow(view: &View, root: &Root, cycle: CycleId, blobs: &dyn Blobs) -> bool {
-    (root.wave().is_some() || root.own_hierarchy().is_some()) && view.is_shadow(root.name(), cycle, blobs) == Ok(true)
+    (root.wave().is_some() || root.settings().is_some()) && view.is_shadow(root.name(), cycle, blobs) == Ok(true)
 }
 
 async fn by_itself(scan: &SlotScan, totals: &mut CustomerTotals) -> Result<(), ApiError> {

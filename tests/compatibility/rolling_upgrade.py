@@ -2,8 +2,9 @@
 
     python3 tests/compatibility/rolling_upgrade.py --old RELEASED_BINARY --new target/release/reckoner
 
-The load comes from the old binary's command line. In every phase a month is closed and a bill is refunded, so replicas
-of both versions have to agree on bills. This is not part of CI, which has no released binary.
+The load comes from the old binary's command line. In every phase customers sign up and make changes, a month is closed
+and a bill is refunded, so replicas of both versions have to agree on bills. This is not part of CI, which has no
+released binary.
 """
 
 import argparse
@@ -50,6 +51,21 @@ class Cluster:
         self.new.address = self.addresses[at]
         return {*self.new.metric("reckoner_machine_version"), *self.new.metric("reckoner_storage_format")}
 
+    def change_customers(self, cycle: str) -> None:
+        """Adds a customer who tops up, and gives a subscriber a credit and one more seat."""
+        terms = f"--catalogue shop --plan basic --since {cycle}-01 --close manual"
+        self.old.run(f"customers create wallet-{self.month} {terms}")
+        self.old.run(f"customers top-up wallet-{self.month} --id order --amount 20")
+        if self.month == 1:
+            self.old.run(f"customers create subscriber {terms}")
+        self.old.run(f"customers credit subscriber --id goodwill-{self.month} --amount 5 --effective {cycle}")
+        self.old.run(f"subscriptions change pro --seats {self.month} --customer subscriber --from {cycle}-01")
+
+    def check_changed_customers(self, cycle: str) -> None:
+        for customer, amount in [("subscriber", 160 + 10 * self.month - 5), (f"wallet-{self.month}", 100)]:
+            bills = self.old.json(f"bills list --customer {customer} --cycle {cycle}")["bills"]
+            expect(f"{customer} pays for {cycle}", sum(Decimal(bill["payable"]) for bill in bills), amount)
+
     def bill_next_month(self) -> None:
         self.month += 1
         cycle = f"2025-{self.month:02}"
@@ -57,7 +73,9 @@ class Cluster:
             f"{scenario.HEADER}{cycle},plain-1,net,bytes,eu,300,{cycle}-20T00:00:00Z\n"
         )
         self.old.run("usage push -f month.csv")
+        self.change_customers(cycle)
         self.old.run(f"cycles close --all --cycle {cycle}")
+        self.check_changed_customers(cycle)
         [bill] = self.old.json(f"bills list --customer plain-1 --cycle {cycle}")["bills"]
         # (30 + 100 x 0.09 + 200 x 0.05) x 1.2
         expect(f"the bill of {cycle}", bill["payable"], "58.80")
@@ -106,7 +124,7 @@ def check_result(cluster: Cluster, sent: int) -> None:
     # 365.00 were paid and 334.00 credited. Each phase refunded 1.00, and the credit absorbed the first of these.
     refund = new.json("bills refund --customer included --bill included-0001 --amount 365 --reason rest")
     expect("the rest of an old bill", refund["bills"][0]["payable"], f"-{31 - (cluster.month - 1)}.00")
-    for customer in ["plain-1", "included"]:
+    for customer in ["plain-1", "included", "subscriber"]:
         for cycle in sorted({bill["cycle"] for bill in new.json(f"bills list --customer {customer}")["bills"]}):
             new.run(f"bills export --customer {customer} --cycle {cycle} --out bills.json")
             expect(f"{customer} {cycle} verifies", new.json("bills verify bills.json")["equal"], True)

@@ -1,5 +1,5 @@
 //! The hierarchy of a packed customer. Most customers are one account and differ only in their names, so those with the
-//! same settings share one copy. A copy each would take more than a sixth of their memory.
+//! same settings share one copy. That saves over 300 bytes for each.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};

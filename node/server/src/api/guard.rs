@@ -246,7 +246,10 @@ fn check_member(context: &Context, cluster: Option<u128>, node: Option<&str>) ->
     let state = context.meta.state();
     let is_founder = || context.members.iter().any(|member| member.id == node);
     match state.node(node).map(|row| row.state()) {
-        Some(NodeState::Removed) => Err(ApiError::invalid(format!("node {node} was removed from this cluster"))),
+        // The removed node may pass this on to a client, whose request is valid on any other node.
+        Some(NodeState::Removed) => {
+            Err(ApiError::unavailable(format!("node {node} was removed from this cluster; use another node")))
+        }
         Some(_) => Ok(()),
         None if is_founder() => Ok(()),
         None => Err(ApiError::unavailable(format!("this node does not recognise node {node} yet; try again"))),

@@ -42,6 +42,10 @@ pub(crate) async fn survey(context: &Context) -> VersionSurvey {
     // Release 0.1.0 does not state its version.
     let of_answering = answers().map(|reply| reply.machine.max(FIRST_MACHINE)).fold(context.machine, u32::min);
     let of_shards = answers().map(|reply| reply.shard_machine).fold(local, u32::max).min(context.machine);
+    // Only the newest version is final, so that nobody has to ask again.
+    if of_shards == context.machine {
+        context.shards.note_machine_elsewhere(of_shards);
+    }
     let is_complete = replies.as_ref().is_some_and(|replies| replies.iter().all(Option::is_some));
     let certain = if is_complete { of_answering.max(of_shards) } else { of_shards };
     VersionSurvey { certain: (certain > 0).then_some(certain), of_answering }

@@ -18,6 +18,7 @@ use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{self, Caller};
+use crate::apply::upgrade;
 use crate::base::error::ApiError;
 use crate::contract::{fields, json_out};
 use crate::drive::moves::rebalancer;
@@ -77,8 +78,20 @@ pub(super) async fn begin_with(context: &Arc<Context>, record: &str) -> Result<u
 }
 
 /// Whether the customer's shard records a call when it succeeds.
-pub(super) fn is_recorded_by_shard(context: &Context, call: &str) -> bool {
-    CUSTOMER_CALLS.contains(&call) && context.shards.highest_machine() >= THIRD_MACHINE
+pub(super) async fn is_recorded_by_shard(context: &Context, call: &str) -> Result<bool, ApiError> {
+    if !CUSTOMER_CALLS.contains(&call) {
+        return Ok(false);
+    }
+    let local = context.shards.highest_machine();
+    if local > 0 {
+        return Ok(local >= THIRD_MACHINE);
+    }
+
+    // This node has no replicas, or is still opening them.
+    let survey = upgrade::survey(context).await;
+    let older = (survey.of_answering < THIRD_MACHINE).then_some(survey.of_answering);
+    let unknown = || ApiError::unavailable("this node cannot reach any shard yet; try again");
+    Ok(survey.certain.or(older).ok_or_else(unknown)? >= THIRD_MACHINE)
 }
 
 /// The members of a call's entry.
@@ -176,5 +189,31 @@ fn shortened(value: Value) -> Value {
             members.into()
         }
         other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::local::{LocalCluster, LocalConfig};
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_without_replicas_leaves_the_record_to_the_shard() {
+        let config = LocalConfig { nodes: 4, shards: 1, ..LocalConfig::default() };
+        let cluster = LocalCluster::start(config).await.unwrap();
+        let contexts = || cluster.running().map(|node| node.context());
+        let begun = async {
+            while contexts().all(|context| context.shards.highest_machine() == 0) {
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        timeout(Duration::from_secs(120), begun).await.unwrap();
+
+        let spare = contexts().find(|context| context.shards.all().is_empty()).unwrap();
+        assert!(is_recorded_by_shard(spare, "Amendments.TopUp").await.unwrap());
+        assert!(!is_recorded_by_shard(spare, "Amendments.AddAccount").await.unwrap());
+        // The next call asks no other node.
+        assert_eq!(spare.shards.highest_machine(), spare.machine);
+        cluster.stop().await;
     }
 }

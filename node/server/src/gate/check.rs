@@ -111,7 +111,7 @@ impl Gate {
         request: &DynamicMessage,
         encoded: Option<&[u8]>,
     ) -> Result<Option<u64>, ApiError> {
-        if !audit::is_recorded_by_shard(&self.context, &call.name) {
+        if !audit::is_recorded_by_shard(&self.context, &call.name).await? {
             return self.admit(caller, call, request, encoded).await;
         }
         if self.check_request(caller, call, request).await? {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::RwLock;
@@ -53,6 +54,8 @@ pub struct Shards {
     open: RwLock<BTreeMap<ShardId, Shard>>,
     failures: RwLock<BTreeMap<ShardId, String>>,
     opened: Notify,
+    /// A machine version that a shard of another node is known to have.
+    machine_elsewhere: AtomicU32,
 }
 
 impl Shards {
@@ -76,9 +79,19 @@ impl Shards {
         self.open.read().values().cloned().collect()
     }
 
-    /// The highest machine version among the shards that have begun, or 0.
+    /// The highest machine version among the shards that are known to have begun, or 0.
     pub(crate) fn highest_machine(&self) -> u32 {
-        self.open.read().values().filter(|shard| shard.has_begun()).map(Shard::machine_version).max().unwrap_or(0)
+        let elsewhere = self.machine_elsewhere.load(Ordering::Relaxed);
+        self.open
+            .read()
+            .values()
+            .filter(|shard| shard.has_begun())
+            .map(Shard::machine_version)
+            .fold(elsewhere, u32::max)
+    }
+
+    pub(crate) fn note_machine_elsewhere(&self, version: u32) {
+        self.machine_elsewhere.fetch_max(version, Ordering::Relaxed);
     }
 
     /// A shard could not be opened.

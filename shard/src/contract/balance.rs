@@ -426,11 +426,28 @@ impl BalanceKey {
 
 /// A name as a part of a key: slashes would end it.
 pub(crate) fn escaped(name: &str) -> String {
-    name.replace('%', "%25").replace('/', "%2F")
+    let mut text = String::with_capacity(name.len() + 8);
+    for character in name.chars() {
+        match character {
+            '%' => text.push_str("%25"),
+            '/' => text.push_str("%2F"),
+            _ => text.push(character),
+        }
+    }
+    text
 }
 
 pub(crate) fn unescaped(name: &str) -> String {
-    name.replace("%2F", "/").replace("%25", "%")
+    let mut parts = name.split('%');
+    let mut text = String::with_capacity(name.len());
+    text.extend(parts.next());
+    for part in parts {
+        match part.strip_prefix("2F") {
+            Some(rest) => text.extend(["/", rest]),
+            None => text.extend(["%", part.strip_prefix("25").unwrap_or(part)]),
+        }
+    }
+    text
 }
 
 impl fmt::Display for BalanceKey {
@@ -488,6 +505,16 @@ impl<'de> Deserialize<'de> for BalanceKey {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn escaping_equals_two_replacements() {
+        let alphabet = ['%', '/', '2', '5', 'F', 'é'];
+        for number in 0..6_usize.pow(6) {
+            let name: String = (0..6).map(|place| alphabet[number / 6_usize.pow(place) % 6]).collect();
+            assert_eq!(escaped(&name), name.replace('%', "%25").replace('/', "%2F"));
+            assert_eq!(unescaped(&name), name.replace("%2F", "/").replace("%25", "%"));
+        }
+    }
 
     #[test]
     fn keys_are_told_apart_as_text_too() {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::envelope::Envelope;
 use super::kind::{Cause, Kind};
 use crate::account::document::{Close, Grace};
 use crate::base::calendar::Calendar;
@@ -585,15 +586,7 @@ pub(super) fn check_bills(cycle: CycleId, bills: &[BillHash]) -> Result<(), Refu
 
 /// Hash of a bill, envelope and body: what the payer's next bill names. It omits `hash` and `invoice_number`.
 pub fn bill_hash(bill: &IssuedBill) -> Hash {
-    // One call of the hash is cheaper than a call for each field.
-    let (payer, mut bytes) = (bill.payer.as_str().as_bytes(), Vec::with_capacity(256));
-    bytes.extend_from_slice(b"reckoner bill 1");
-    bytes.extend_from_slice(&(payer.len() as u32).to_le_bytes());
-    bytes.extend_from_slice(payer);
-    bytes.extend_from_slice(bill.currency.as_str().as_bytes());
-    bytes.extend_from_slice(&bill.body_hash);
-    bytes.extend_from_slice(&bill.number.to_le_bytes());
-    bytes.extend_from_slice(&bill.issued_at.0.to_le_bytes());
-    bytes.extend_from_slice(&bill.previous);
-    *blake3::hash(&bytes).as_bytes()
+    let IssuedBill { payer, currency, body_hash, number, issued_at, previous, .. } = bill;
+    let (payer, currency) = (payer.as_str(), currency.as_str());
+    Envelope { payer, currency, body_hash, number: *number, issued_at: issued_at.0, previous }.hash()
 }

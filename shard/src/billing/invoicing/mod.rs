@@ -6,6 +6,7 @@ pub mod choose;
 mod cutoff;
 pub mod cycle;
 pub mod difference;
+pub(crate) mod envelope;
 pub mod history;
 pub mod kind;
 pub mod one_off;

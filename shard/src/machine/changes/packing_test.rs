@@ -1,11 +1,14 @@
 //! Packing changes a customer's memory and nothing else.
 
+use prost::Message as _;
 use serde_json::json;
 
 use super::grants_test::{credit, grant, top_up};
 use super::subscriptions_test::{change, start, with_plans};
 use crate::base::hash::hex;
 use crate::machine::customers::roots::Root;
+use crate::machine::encoding::snapshot_root::row_to_wire;
+use crate::machine::encoding::{derived_hashes, wire_state};
 use crate::machine::state::State;
 use crate::machine::tests::test_bill_store::TestBillStore;
 use crate::machine::tests::test_shard::{account, cycle, time};
@@ -83,9 +86,41 @@ fn scans_unpack_nobody_and_due_work_waits_for_its_limit() {
     assert!(state.packing.used.is_empty());
 }
 
+#[test]
+fn only_hashes_that_can_be_computed_are_omitted() {
+    let view = after_a_month().shard.state.view();
+    let sound = row_to_wire(&view.root(&account("acme")).unwrap().peek());
+    let omitted_bytes = |original: &wire_state::Root| {
+        let mut root = original.clone();
+        derived_hashes::omit(&mut root);
+        let bytes = original.encoded_len() - root.encoded_len();
+        derived_hashes::restore(&mut root);
+        assert_eq!(root, *original);
+        bytes
+    };
+
+    // Each contract has one hash and each bill two. The chain has one, and so has each run of bills.
+    let cycles = sound.cycles.as_ref().unwrap();
+    let runs = cycles.cut.iter().map(|cut| cut.bills.len()).chain(cycles.off_cycle.iter().map(|run| run.bills.len()));
+    let hashes = sound.contracts.len() + 1 + runs.map(|bills| 1 + 2 * bills).sum::<usize>();
+    assert!(omitted_bytes(&sound) >= hashes * 34);
+
+    let damages: [fn(&mut wire_state::Root); 4] = [
+        |root| root.contracts[0].hash[0] ^= 1,
+        |root| root.cycles.as_mut().unwrap().cut[0].bills[0].previous[0] ^= 1,
+        |root| root.cycles.as_mut().unwrap().off_cycle[0].bills[0].hash[0] ^= 1,
+        |root| root.cycles.as_mut().unwrap().chains[0].hash.truncate(5),
+    ];
+    for damage in damages {
+        let mut root = sound.clone();
+        damage(&mut root);
+        assert!(omitted_bytes(&root) < omitted_bytes(&sound));
+    }
+}
+
 /// A change of these bytes needs a new machine version.
 #[test]
 fn the_packed_bytes_are_pinned() {
     let bytes = packed_bytes(&mut after_a_month().shard.state).unwrap();
-    assert_eq!((bytes.len(), &hex(blake3::hash(&bytes).as_bytes())[..16]), (871, "31e13ecf5295531e"));
+    assert_eq!((bytes.len(), &hex(blake3::hash(&bytes).as_bytes())[..16]), (709, "a646bf0bd57f9017"));
 }

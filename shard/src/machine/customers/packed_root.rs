@@ -14,8 +14,8 @@ use crate::account::tree::Hierarchy;
 use crate::base::block_bytes::BlockBytes;
 use crate::base::time::CycleId;
 use crate::machine::encoding::snapshot_root::{row_from_wire, row_to_wire};
-use crate::machine::encoding::wire_state;
 use crate::machine::encoding::wire_values::text;
+use crate::machine::encoding::{derived_hashes, wire_state};
 
 /// A larger customer would take too long to pack after each change.
 const ACCOUNTS_MAX: usize = 100;
@@ -150,9 +150,8 @@ impl PackedRoot {
     }
 
     fn unpack(&self) -> RootRow {
-        let fields =
-            decompress(&self.bytes.to_vec()).and_then(|bytes| wire_state::Root::decode(&bytes[..]).map_err(text));
-        let row = fields.and_then(|fields| row_from_wire(&fields, self.hierarchy.peek()));
+        let mut fields = wire_state::Root { packed: self.bytes.to_vec(), ..Default::default() };
+        let row = fields.unpack().and_then(|_| row_from_wire(&fields, self.hierarchy.peek()));
         RootRow { series: self.series, newest: self.newest, ..row.expect("the bytes were made from a row") }
     }
 }
@@ -164,13 +163,16 @@ impl wire_state::Root {
         let packed = std::mem::take(&mut self.packed);
         if !packed.is_empty() {
             self.merge(&decompress(&packed)?[..]).map_err(text)?;
+            derived_hashes::restore(self);
         }
         Ok(packed)
     }
 }
 
 pub(in crate::machine) fn compress(row: &RootRow) -> Vec<u8> {
-    compress_prepend_size_with_dict(&row_to_wire(row).encode_to_vec(), DICTIONARY)
+    let mut fields = row_to_wire(row);
+    derived_hashes::omit(&mut fields);
+    compress_prepend_size_with_dict(&fields.encode_to_vec(), DICTIONARY)
 }
 
 fn decompress(bytes: &[u8]) -> Result<Vec<u8>, String> {

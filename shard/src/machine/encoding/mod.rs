@@ -2,6 +2,7 @@
 
 pub mod codec;
 mod codec_outcome;
+pub(super) mod derived_hashes;
 pub mod snapshot;
 mod snapshot_customers;
 pub(super) mod snapshot_cycles;

@@ -19,11 +19,12 @@ pub fn processors() -> usize {
 /// tokio's 61 a batch could lie unread for a tenth of a second.
 const POLLS_BETWEEN_EVENTS: u32 = 7;
 
-/// The runtime that a node should run on.
+/// The runtime that a node should run on. This also configures the allocator for its threads.
 ///
 /// # Errors
 /// The system gives no threads or no files.
 pub fn runtime() -> std::io::Result<Runtime> {
+    super::memory::share_pages_between_threads();
     Builder::new_multi_thread().enable_all().event_interval(POLLS_BETWEEN_EVENTS).build()
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use mimalloc::sys::{mi_option_arena_purge_min_size, mi_option_page_max_reclaim};
+use mimalloc::sys::mi_option_arena_purge_min_size;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
@@ -99,15 +99,6 @@ impl Shortage {
             *self = Shortage { with_gaps: resident + max / 100, ..Shortage::default() };
         }
         self.looks > 0
-    }
-}
-
-/// Limits the partly used pages that a thread takes back for itself, unless `MIMALLOC_PAGE_MAX_RECLAIM` is set.
-/// A shard moves between threads, and no other thread can reuse the free space in the pages of one that has gone idle.
-pub(super) fn share_pages_between_threads() {
-    const PAGES_PER_SIZE_MAX: std::ffi::c_long = 4;
-    if std::env::var_os("MIMALLOC_PAGE_MAX_RECLAIM").is_none() {
-        mimalloc::option_set(mi_option_page_max_reclaim, PAGES_PER_SIZE_MAX);
     }
 }
 

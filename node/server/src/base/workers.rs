@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::time::Duration;
 
+use mimalloc::sys::mi_option_page_max_reclaim;
 use reckoner_raft::machine::{InPlaceWorkers, Workers};
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, oneshot};
@@ -24,8 +25,17 @@ const POLLS_BETWEEN_EVENTS: u32 = 7;
 /// # Errors
 /// The system gives no threads or no files.
 pub fn runtime() -> std::io::Result<Runtime> {
-    super::memory::share_pages_between_threads();
+    share_pages_between_threads();
     Builder::new_multi_thread().enable_all().event_interval(POLLS_BETWEEN_EVENTS).build()
+}
+
+/// Limits the partly used pages that a thread takes back for itself, unless `MIMALLOC_PAGE_MAX_RECLAIM` is set.
+/// A shard moves between threads, and no other thread can reuse the free space in the pages of one that has gone idle.
+fn share_pages_between_threads() {
+    const PAGES_PER_SIZE_MAX: std::ffi::c_long = 4;
+    if std::env::var_os("MIMALLOC_PAGE_MAX_RECLAIM").is_none() {
+        mimalloc::option_set(mi_option_page_max_reclaim, PAGES_PER_SIZE_MAX);
+    }
 }
 
 /// How much less of a busy processor a worker gets than the threads that serve usage: about a tenth.

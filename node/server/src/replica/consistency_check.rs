@@ -2,8 +2,7 @@
 //! hashes it in the background, asks the others and decides for itself: one that a majority differs from gives up its
 //! state and is rebuilt (`crate::drive::admin::rebuild`); where all differ and no majority is left, each stops.
 //!
-//! Behind it every check looks through a part of the bills and archives that the shard names, and mends what this disk
-//! has lost. When checks are made is the cycle clock's and the operator's.
+//! The cycle clock or an operator starts a check. Each check also starts a scrub of the shard's bills (`scrub.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,33 +15,23 @@ use reckoner_raft::types::NodeId;
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{ShardId, Slot};
-use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::digest::{Difference, Digest};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::completeness::Completeness;
 use super::registry::ReplicaRegistry;
+use super::scrub::{BYTES_AT_ONCE, ScrubScope, Scrubber, pace};
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{DigestReply, DigestRequest};
 use crate::base::workers;
+use crate::peers::calls;
 use crate::peers::check_results::{Check, End, ShardChecks};
 use crate::peers::rebuild_queue::{CorruptReplica, Corruption};
 use crate::peers::resources::Resources;
-use crate::peers::{calls, contents};
 
 /// Digests of a shard that are kept for whoever asks late: 140 KiB each at most.
 const DIGESTS_MAX: usize = 4;
-
-/// How fast a state is hashed and bills are read, at most: a tenth of what a core does.
-const BYTES_PER_SECOND: u64 = 64 << 20;
-
-/// Between two pauses.
-const BYTES_AT_ONCE: u64 = 4 << 20;
-
-/// Bills and archives that one check looks through; the next one goes on behind them.
-const SCRUBBED_BYTES_MAX: u64 = 256 << 20;
 
 /// Between two rounds of asking other replicas; longer once they were asked often.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -63,7 +52,7 @@ pub struct ConsistencyCheck {
     shard: ShardId,
     resources: Arc<Resources>,
     registry: Arc<dyn ReplicaRegistry>,
-    completeness: Arc<Completeness>,
+    scrubber: Arc<Scrubber>,
     known: Arc<Mutex<ShardChecks>>,
 }
 
@@ -74,7 +63,8 @@ impl ConsistencyCheck {
         registry: Arc<dyn ReplicaRegistry>,
         completeness: Arc<Completeness>,
     ) -> Self {
-        Self { shard, resources: resources.clone(), registry, completeness, known: resources.checks.of(shard) }
+        let scrubber = Arc::new(Scrubber::new(shard, resources, registry.clone(), completeness));
+        Self { shard, resources: resources.clone(), registry, scrubber, known: resources.checks.of(shard) }
     }
 
     /// Whether a leader should begin a check now. Shards take turns within the interval.
@@ -115,7 +105,8 @@ impl ConsistencyCheck {
     async fn hash_all(self, first: Arc<View>, at: u64) {
         let mut next = Some((first, at));
         while let Some((view, index)) = next {
-            match self.hash(view.clone()).await {
+            let scope = ScrubScope::of(&view);
+            match self.hash(Arc::unwrap_or_clone(view)).await {
                 Ok(digest) => {
                     let digest = Arc::new(digest);
                     let at = self.resources.clock.now();
@@ -136,7 +127,7 @@ impl ConsistencyCheck {
                         known.last = Some(check.clone());
                     }
                     task::spawn(self.clone().compare(digest, check));
-                    self.scrub(&view).await;
+                    self.scrubber.clone().schedule(scope);
                 }
                 Err(reason) => {
                     tracing::warn!(
@@ -151,30 +142,24 @@ impl ConsistencyCheck {
         }
     }
 
-    async fn hash(&self, view: Arc<View>) -> Result<Digest, String> {
-        let rest = view.rest_hash();
-        let numbers: Arc<Vec<u16>> = Arc::new(view.slots.keys().copied().collect());
-        let (mut slots, mut at) = (BTreeMap::new(), 0);
-        while at < numbers.len() {
-            let begun = Instant::now();
-            let (view, numbers) = (view.clone(), numbers.clone());
-            let hashed = workers::run(self.resources.workers.as_ref(), move || {
-                let (mut hashed, mut bytes, mut at) = (Vec::new(), 0, at);
-                while at < numbers.len() && bytes < BYTES_AT_ONCE {
-                    if let Some((hash, count)) = view.slot_hash(Slot(numbers[at])) {
-                        hashed.push((numbers[at], hash));
-                        bytes += count;
-                    }
-                    at += 1;
+    /// Releases each slot once it is hashed, so that later writes to it copy nothing.
+    async fn hash(&self, mut view: View) -> Result<Digest, String> {
+        let mut digest = Digest { rest: view.rest_hash(), slots: BTreeMap::new() };
+        while !view.slots.is_empty() {
+            let (begun, mut bytes) = (Instant::now(), 0);
+            let step = workers::run(self.resources.workers.as_ref(), move || {
+                while let Some(&slot) = view.slots.keys().next().filter(|_| bytes < BYTES_AT_ONCE) {
+                    let (hash, length) = view.slot_hash(Slot(slot)).expect("the view has this slot");
+                    view.slots.remove(&slot);
+                    digest.slots.insert(slot, hash);
+                    bytes += length;
                 }
-                (hashed, bytes, at)
+                (view, digest, bytes)
             });
-            let (hashed, bytes, next) = hashed.await.map_err(|lost| lost.to_string())?;
-            slots.extend(hashed);
-            at = next;
+            (view, digest, bytes) = step.await.map_err(|lost| lost.to_string())?;
             pace(begun, bytes).await;
         }
-        Ok(Digest { rest, slots })
+        Ok(digest)
     }
 
     /// Asks the other replicas until it is clear who is right and all have answered, or a newer check is under way.
@@ -341,74 +326,6 @@ impl ConsistencyCheck {
         let client = calls::channel(&self.resources, address).ok()?;
         let request = DigestRequest { shard: self.shard.0, index, by_slot };
         timeout(ASK_TIMEOUT, client.unary(internal::DIGEST, request)).await.ok()?.ok()
-    }
-
-    /// Reads a part of what the state names on this disk, and gets from others what is damaged or missing.
-    async fn scrub(&self, view: &Arc<View>) {
-        let from = self.known.lock().scrubbed;
-        let mut cycles = view.billed_cycles();
-        if let Some(from) = from {
-            cycles = cycles.split_off(&from.cycle);
-        }
-        let (begun, mut read_bytes) = (Instant::now(), 0);
-        // A slot at a time: listing a whole month costs more than reading a part of it.
-        let slots = || view.slots.keys().copied().map(Slot).chain([ID_RUN_SLOT]);
-        let parts = cycles.into_iter().flat_map(|cycle| slots().map(move |slot| (cycle, slot)));
-        let parts: Vec<_> = parts.filter(|part| from.is_none_or(|last| *part >= (last.cycle, last.slot))).collect();
-        for (cycle, slot) in parts {
-            let of_slot = Arc::new(view.only(&[slot]));
-            let Ok(contents) = contents::named(&self.resources, &of_slot, cycle).await.map(|named| named.ids) else {
-                return;
-            };
-            let mut left = &contents[from.map_or(0, |last| contents.partition_point(|id| *id <= last))..];
-            while !left.is_empty() {
-                let Ok(read) = contents::verify(&self.resources, left, BYTES_AT_ONCE as usize).await else { return };
-                for (id, copies) in left.iter().zip(&read) {
-                    // A page is kept twice, so that a node alone survives the loss of one.
-                    let is_weak = copies.sound == 1 && copies.damaged > 0 && of_slot.pages_of(cycle).contains(id);
-                    if copies.sound == 0 || is_weak {
-                        self.mend(*id, is_weak).await;
-                    }
-                    self.known.lock().scrubbed = Some(*id);
-                    read_bytes += copies.bytes;
-                }
-                left = &left[read.len()..];
-                if read_bytes >= SCRUBBED_BYTES_MAX {
-                    return;
-                }
-                pace(begun, read_bytes).await;
-            }
-        }
-        self.known.lock().scrubbed = None;
-    }
-
-    /// Takes it from a peer, or from its own other copy.
-    async fn mend(&self, id: ContentId, has_copy: bool) {
-        // A replica that has just got its state from another has not got all bills yet.
-        if !has_copy && !self.completeness.is_whole() {
-            return;
-        }
-        let (name, cycle) = (hex(&id.hash), id.cycle);
-        self.resources.counts.mended.inc();
-        let resources = &self.resources;
-        match if has_copy { contents::copy(resources, id).await } else { contents::mend(resources, id).await } {
-            Ok(()) => {
-                tracing::error!(shard = %self.shard, %cycle, name, "repaired a damaged or missing bill or archive")
-            }
-            Err(reason) => {
-                tracing::error!(
-                    shard = %self.shard, %cycle, name, reason,
-                    "could not repair a damaged or missing bill or archive"
-                )
-            }
-        }
-    }
-}
-
-/// Waits until so many bytes may have been read since `begun`.
-async fn pace(begun: Instant, bytes: u64) {
-    if bytes >= BYTES_AT_ONCE {
-        tokio::time::sleep_until(begun + Duration::from_micros(bytes * 1_000_000 / BYTES_PER_SECOND)).await;
     }
 }
 

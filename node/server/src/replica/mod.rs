@@ -11,4 +11,5 @@ pub mod folds;
 pub mod payment_recall;
 pub mod plain_folds;
 pub mod registry;
+mod scrub;
 pub mod shard;

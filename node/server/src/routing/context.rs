@@ -5,10 +5,12 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use reckoner_raft::group::Group;
 use reckoner_sdk::grpc::service::LocalServices;
-use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::machine::query::View;
 use tokio::sync::Notify;
 
 use super::customer_locks::CustomerLocks;
@@ -123,6 +125,11 @@ impl Shards {
 impl ReplicaRegistry for Weak<Shards> {
     fn group(&self, shard: ShardId) -> Option<Group> {
         Some(self.upgrade()?.get(shard)?.group().clone())
+    }
+
+    fn view_of_slot(&self, shard: ShardId, slot: Slot) -> BoxFuture<'_, Option<Arc<View>>> {
+        let replica = self.upgrade().and_then(|shards| shards.get(shard));
+        Box::pin(async move { Some(replica?.view(Some(slot)).await.ok()?.view) })
     }
 
     fn withdraw(&self, shard: ShardId) {

@@ -43,13 +43,33 @@ pub fn hide_owners(detail: &str, may_know: impl Fn(&str) -> bool) -> String {
 /// The directory of one slot. A copy costs next to nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
-    accounts: SortedMap<AccountId, Vec<Membership>>,
+    accounts: SortedMap<AccountId, Memberships>,
+}
+
+/// Nearly every account has one membership, which is stored without an allocation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Memberships {
+    One(Membership),
+    Many(Box<[Membership]>),
+}
+
+impl Memberships {
+    fn new(entries: &[Membership]) -> Memberships {
+        if let [only] = entries { Memberships::One(only.clone()) } else { Memberships::Many(entries.into()) }
+    }
+
+    fn as_slice(&self) -> &[Membership] {
+        match self {
+            Memberships::One(only) => std::slice::from_ref(only),
+            Memberships::Many(entries) => entries,
+        }
+    }
 }
 
 impl Directory {
     /// Every time of an account, in order.
     pub fn memberships(&self, account: &AccountId) -> &[Membership] {
-        self.accounts.get(account).map_or(&[], Vec::as_slice)
+        self.accounts.get(account).map_or(&[], Memberships::as_slice)
     }
 
     /// In order of account, for snapshots.
@@ -93,8 +113,7 @@ impl Directory {
         if entries.is_empty() {
             self.accounts.remove(account);
         } else if changed {
-            // A copy has no spare capacity.
-            self.accounts.insert(account.clone(), entries.clone());
+            self.accounts.insert(account.clone(), Memberships::new(&entries));
         }
         Ok(changed)
     }
@@ -122,7 +141,7 @@ impl Directory {
         if let Err(refusal) = self.put(account, to, &joined) {
             match before.is_empty() {
                 true => self.accounts.remove(account),
-                false => self.accounts.insert(account.clone(), before),
+                false => self.accounts.insert(account.clone(), Memberships::new(&before)),
             }
             return Err(refusal);
         }

@@ -141,7 +141,7 @@ impl PackStore {
 
         let mut unsure = Vec::new();
         for (pack, block, is_whole) in found {
-            self.packs.write().entry(block.slot).or_default().push(pack);
+            self.add_pack(block.slot, pack);
             if !is_whole || pack.begin >= flushed {
                 unsure.extend(block.rows.iter().map(|(hash, _)| (block.slot, *hash)));
             }
@@ -158,6 +158,16 @@ impl PackStore {
         }
         *self.lost.write() = lost;
         Ok(())
+    }
+
+    fn add_pack(&self, slot: Slot, pack: Pack) {
+        let mut slots = self.packs.write();
+        let packs = slots.entry(slot).or_default();
+        // There can be millions, and doubling would leave up to half of their memory unused.
+        if packs.len() == packs.capacity() {
+            packs.reserve_exact(packs.len() / 8 + 4);
+        }
+        packs.push(pack);
     }
 
     /// Where the next block may begin, from a byte on.
@@ -263,7 +273,7 @@ impl PackStore {
 
             end.written = at;
             for (slot, pack, contents) in written {
-                self.packs.write().entry(slot).or_default().push(pack);
+                self.add_pack(slot, pack);
                 self.lost.write().retain(|(of, hash)| *of != slot || !contents.iter().any(|(new, _)| new == hash));
             }
             if end.written - end.flushed >= UNFLUSHED_MAX {

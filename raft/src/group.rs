@@ -276,6 +276,12 @@ impl Group {
         status
     }
 
+    /// Whether [`Group::status`] has the role of leader. This copies nothing, so a caller can ask for each request.
+    pub fn leads(&self) -> bool {
+        let role = role_of(&self.inner.raft.metrics().borrow_watched());
+        role == Role::Leader && self.inner.status.borrow().role != Role::Stopped
+    }
+
     /// Terms that began since the group was opened here: each is an election or a leadership transfer.
     pub fn elections(&self) -> u64 {
         self.inner.elections.load(Ordering::Relaxed)
@@ -483,6 +489,16 @@ fn forwarded(forward: ForwardToLeader<Types>) -> Error {
     }
 }
 
+fn role_of(metrics: &openraft::RaftMetrics<Types>) -> Role {
+    match (&metrics.running_state, metrics.state) {
+        (Err(_), _) | (Ok(()), ServerState::Shutdown) => Role::Stopped,
+        (Ok(()), ServerState::Leader) => Role::Leader,
+        (Ok(()), ServerState::Candidate) => Role::Candidate,
+        (Ok(()), ServerState::Follower) => Role::Follower,
+        (Ok(()), ServerState::Learner) => Role::Learner,
+    }
+}
+
 fn status_of(group: GroupId, metrics: &openraft::RaftMetrics<Types>, halted: Option<String>) -> Status {
     let members = metrics.membership_config.membership();
     let addresses: BTreeMap<NodeId, String> =
@@ -491,16 +507,9 @@ fn status_of(group: GroupId, metrics: &openraft::RaftMetrics<Types>, halted: Opt
         Ok(()) | Err(Fatal::Stopped) => halted,
         Err(fatal) => halted.or_else(|| Some(fatal.to_string())),
     };
-    let role = match (&metrics.running_state, metrics.state) {
-        (Err(_), _) | (Ok(()), ServerState::Shutdown) => Role::Stopped,
-        (Ok(()), ServerState::Leader) => Role::Leader,
-        (Ok(()), ServerState::Candidate) => Role::Candidate,
-        (Ok(()), ServerState::Follower) => Role::Follower,
-        (Ok(()), ServerState::Learner) => Role::Learner,
-    };
     Status {
         group,
-        role,
+        role: role_of(metrics),
         leader: metrics.current_leader.map(|node| (node, addresses.get(&node).cloned().unwrap_or_default())),
         term: metrics.current_term,
         last_log: metrics.last_log_index,

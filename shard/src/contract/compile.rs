@@ -2,7 +2,9 @@
 //! `compile_discounts.rs`, charges and balances in `compile_charges.rs`, what clauses are to each other in
 //! `conflicts.rs`.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use super::document::{ClauseDocument, ContractDocument, CreditKey};
@@ -121,18 +123,14 @@ pub(crate) fn compile(
     hierarchy: Option<&Hierarchy>,
     work: &Work,
 ) -> (Option<Contract>, Vec<Problem>) {
-    // Warnings and advice are for whoever writes a document, not for the shard that takes it.
-    let (known, spelling) = match work.trusts() {
-        true => (None, SpellChecker::silent()),
-        false => (Some(KnownNames::new(document, catalogue, hierarchy)), SpellChecker::default()),
-    };
-    let problems = Problems::default();
-    let mut compiler = Compiler { document, catalogue, hierarchy, known, spelling, work, problems };
+    let mut compiler = Compiler::new(document, catalogue, hierarchy, work);
     let contract = compiler.run();
-    let what = format!("this contract of {} clauses", document.clauses.len());
-    let help = "in the clauses' scopes, replace * patterns with exact names or list fewer patterns; or merge clauses \
-                that have the same effect";
-    work.check_limit(&what, help, &mut compiler.problems);
+    if !work.trusts() && work.is_over() {
+        let what = format!("this contract of {} clauses", document.clauses.len());
+        let help = "in the clauses' scopes, replace * patterns with exact names or list fewer patterns; or merge \
+                    clauses that have the same effect";
+        work.check_limit(&what, help, &mut compiler.problems);
+    }
     let good = !compiler.problems.has_errors();
     (contract.filter(|_| good), compiler.problems.into_vec())
 }
@@ -141,15 +139,39 @@ pub(super) struct Compiler<'a> {
     pub(super) document: &'a ContractDocument,
     pub(super) catalogue: Option<&'a Catalogue>,
     pub(super) hierarchy: Option<&'a Hierarchy>,
-    /// What names in scopes can find; `None` where nobody is warned.
-    pub(super) known: Option<KnownNames<'a>>,
+    known: OnceCell<KnownNames<'a>>,
     pub(super) spelling: SpellChecker,
     /// Every loop over pairs counts its steps here and ends where no more may be done.
     pub(super) work: &'a Work,
     pub(super) problems: Problems,
 }
 
-impl Compiler<'_> {
+impl<'a> Compiler<'a> {
+    pub(super) fn new(
+        document: &'a ContractDocument,
+        catalogue: Option<&'a Catalogue>,
+        hierarchy: Option<&'a Hierarchy>,
+        work: &'a Work,
+    ) -> Self {
+        // Only the author of a document needs warnings and advice.
+        let spelling = if work.trusts() { SpellChecker::silent() } else { SpellChecker::default() };
+        Compiler {
+            document,
+            catalogue,
+            hierarchy,
+            known: OnceCell::new(),
+            spelling,
+            work,
+            problems: Problems::default(),
+        }
+    }
+
+    /// The names that scopes can match, unless nobody reads warnings. The first call lists the whole catalogue.
+    pub(super) fn known(&self) -> Option<&KnownNames<'a>> {
+        let list = || KnownNames::new(self.document, self.catalogue, self.hierarchy);
+        (!self.work.trusts()).then(|| self.known.get_or_init(list))
+    }
+
     fn run(&mut self) -> Option<Contract> {
         let (document, top) = (self.document, DocumentPath::top());
         self.check_span(document.effective, document.until, "the contract", &top.key("until"));
@@ -264,7 +286,13 @@ impl Compiler<'_> {
         order.clone()
     }
 
-    pub(super) fn check_span(&mut self, from: CycleId, until: Option<CycleId>, what: &str, path: &DocumentPath) {
+    pub(super) fn check_span(
+        &mut self,
+        from: CycleId,
+        until: Option<CycleId>,
+        what: impl Display,
+        path: &DocumentPath,
+    ) {
         if let Some(until) = until.filter(|until| *until <= from) {
             self.problems.error(
                 path,
@@ -282,7 +310,7 @@ impl Compiler<'_> {
             heading.effective.map_or(self.document.effective, CycleOrDay::first),
             heading.until.map(CycleOrDay::after).or(self.document.until),
         );
-        self.check_span(effective, until, &format!("clause {id}"), &path.key("until"));
+        self.check_span(effective, until, format_args!("clause {id}"), &path.key("until"));
 
         // The scope is compiled first, because several mechanisms are checked against it.
         let (scope, excluded, group) = match document {

@@ -174,7 +174,7 @@ impl Compiler<'_> {
                 "use a cycle such as 2026-09",
             );
         }
-        self.check_span(effective, until, &format!("line {}", own.id), &path.key("until"));
+        self.check_span(effective, until, format_args!("line {}", own.id), &path.key("until"));
         let scope = self.scope(&own.id, &own.scope, &path.key("scope"));
         let exclude = self.exclude(&own.id, &own.exclude, path);
         let mechanism = self.custom_line(&own.id, own, path);

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::compile::Compiler;
-use super::document::SubscriptionDocument;
+use super::document::{ContractDocument, SubscriptionDocument};
 use super::subscription::{SubscribedItem, Subscriber, Subscription};
 use crate::base::id::{ClauseId, SkuId};
 use crate::base::money::Quantity;
 use crate::base::problem::DocumentPath;
+use crate::base::work::Work;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
@@ -15,6 +16,15 @@ use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
 use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTIONS_MAX};
 use crate::pricing::pool::SplitKey;
+
+impl ContractDocument {
+    /// Compiles one subscription of this contract without a catalogue. `None` if it is invalid.
+    pub(super) fn read_subscription(&self, subscription: &SubscriptionDocument) -> Option<Subscription> {
+        let work = Work::trusting(0);
+        let mut compiler = Compiler::new(self, None, None, &work);
+        compiler.subscription(subscription, &DocumentPath::top()).filter(|_| !compiler.problems.has_errors())
+    }
+}
 
 impl Compiler<'_> {
     pub(super) fn subscriptions(&mut self) -> Vec<Option<Subscription>> {

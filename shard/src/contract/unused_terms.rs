@@ -4,6 +4,7 @@
 //! that own or bear something have to be there: `accounts.rs`.
 
 use std::collections::BTreeMap;
+use std::fmt::Arguments;
 
 use super::compile::Compiler;
 use super::document::{ClauseDocument, ContractDocument};
@@ -27,22 +28,27 @@ struct UnknownName {
 impl Compiler<'_> {
     /// A scope that is ready for use. One that matches nothing of the catalogue is refused, for it is a mistake.
     pub(super) fn scope(&mut self, id: &str, document: &ScopeDocument, path: &DocumentPath) -> Scope {
-        self.scope_of(&format!("clause {id}"), document, path)
+        self.scope_of(format_args!("clause {id}"), document, path)
     }
 
     /// What a clause leaves out, ready for use.
     pub(super) fn exclude(&mut self, id: &str, documents: &[ScopeDocument], path: &DocumentPath) -> Vec<Scope> {
-        let (whose, path) = (format!("an exclusion of clause {id}"), path.key("exclude"));
-        let documents = documents.iter().enumerate();
-        documents.map(|(index, document)| self.scope_of(&whose, document, &path.index(index))).collect()
+        let compile = |(index, document)| {
+            self.scope_of(format_args!("an exclusion of clause {id}"), document, &path.key("exclude").index(index))
+        };
+        documents.iter().enumerate().map(compile).collect()
     }
 
-    fn scope_of(&mut self, whose: &str, document: &ScopeDocument, path: &DocumentPath) -> Scope {
-        let scope = Scope::compile(document, path, &mut self.problems);
-        self.warn_of_members(whose, document, &scope, path);
+    fn scope_of(&mut self, whose: Arguments<'_>, document: &ScopeDocument, path: &DocumentPath) -> Scope {
+        // Most scopes are empty, and have no names to compile or look up.
+        let (has_names, mut scope) = (*document != ScopeDocument::default(), Scope::default());
+        if has_names {
+            scope = Scope::compile(document, path, &mut self.problems);
+            self.warn_of_members(whose, document, &scope, path);
+        }
         let Some(catalogue) = self.catalogue else { return scope };
 
-        let unknown = self.unknown_usage(document, path);
+        let unknown = if has_names { self.unknown_usage(document, path) } else { Vec::new() };
         let is_charged = |clause| {
             let service = charged_service(clause);
             service.is_some_and(|service| scope.can_match_charge(service, clause.id(), self.work))
@@ -142,7 +148,7 @@ impl Compiler<'_> {
         ];
         let mut unknown = self.unknown_in(lists, path, otherwise);
 
-        let Some((known, all)) = self.known.as_ref().and_then(|known| Some((known, known.attributes.as_ref()?))) else {
+        let Some((known, all)) = self.known().and_then(|known| Some((known, known.attributes.as_ref()?))) else {
             return unknown;
         };
         for (name, texts) in &document.attributes {
@@ -167,7 +173,7 @@ impl Compiler<'_> {
         path: &DocumentPath,
         otherwise: &str,
     ) -> Vec<UnknownName> {
-        let Some(known) = &self.known else { return Vec::new() };
+        let Some(known) = self.known() else { return Vec::new() };
         let of_field = |(field, texts): (&'static str, &PatternTexts)| {
             let names = known.fields.get(field).filter(|_| !texts.is_empty());
             names.map(|names| self.unknown_of(field, texts, names, known, &path.key(field), otherwise))
@@ -196,8 +202,8 @@ impl Compiler<'_> {
     }
 
     /// Warns of accounts, groups and payers that the hierarchy does not have, or not together.
-    fn warn_of_members(&mut self, whose: &str, document: &ScopeDocument, scope: &Scope, path: &DocumentPath) {
-        let Some((hierarchy, known)) = self.hierarchy.zip(self.known.as_ref()) else { return };
+    fn warn_of_members(&mut self, whose: Arguments<'_>, document: &ScopeDocument, scope: &Scope, path: &DocumentPath) {
+        let Some((hierarchy, known)) = self.hierarchy.zip(self.known()) else { return };
         let lists = [("account", &document.account), ("group", &document.group), ("payer", &document.payer)];
         let unknown = self.unknown_in(
             lists,

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
-use reckoner_raft::group::Role;
 use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine, Position};
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
@@ -405,7 +404,7 @@ impl ActorState {
                 content_writer::write_soon(&self.parts.resources);
             }
             Effect::TopUpInvoiced => {
-                let leads = self.parts.registry.group(self.id).is_some_and(|group| group.status().role == Role::Leader);
+                let leads = self.parts.registry.group(self.id).is_some_and(|group| group.leads());
                 self.parts.resources.counts.bills.inc_by(leads.into());
             }
             Effect::SlotsVerified { id } => {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message as _;
 use reckoner_raft::error::Error;
-use reckoner_raft::group::{Group, Role};
+use reckoner_raft::group::Group;
 use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine};
 use reckoner_raft::types::GroupId;
 use reckoner_shard::base::id::ShardId;
@@ -103,7 +103,7 @@ impl Meta {
     }
 
     pub fn leads(&self) -> bool {
-        self.group.status().role == Role::Leader
+        self.group.leads()
     }
 
     /// Who leads, with the address.

@@ -6,7 +6,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::contract::document::SubscriptionStatus::{Cancelled, Reinstated};
 use crate::contract::document::{ChangeDocument, ContractDocument, SubscriptionDocument};
-use crate::contract::terms::Contract;
+use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::timeline::{Phase, timeline};
 use crate::pricing::catalogue::Catalogue;
 
@@ -59,11 +59,12 @@ impl<'c> SubscriptionEditor<'_, 'c> {
 
     /// The phases of a subscription. An invalid one has none.
     pub fn phases(&self, subscription: &SubscriptionDocument) -> Vec<Phase<'c>> {
-        let ContractDocument { root, effective, .. } = &*self.document;
-        let empty = ContractDocument::empty(root, *effective, *effective);
-        let contract = Contract::read_terms(&ContractDocument { subscriptions: vec![subscription.clone()], ..empty });
-        let plans = contract.iter().flat_map(Contract::plans);
-        plans.flat_map(|(compiled, plan)| timeline(plan, &compiled.span, self.catalogue, self.calendar)).collect()
+        match self.document.read_subscription(subscription) {
+            Some(Subscription { what: SubscribedItem::Plan(plan), span, .. }) => {
+                timeline(&plan, &span, self.catalogue, self.calendar)
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// The first day on which a subscription no longer runs.

@@ -98,6 +98,39 @@ class SelfServe(ShopTest):
         self.assertEqual((numbers, self.left()), ([f"N-{n}" for n in range(1, 9)], 80))
         self.verify()
 
+    def test_a_document_creates_a_single_account_without_the_cluster_metadata(self):
+        self.open()
+        shop = self.shop
+        document = {"catalogue": "shop", "cycles": {"first": "2026-08", "day": 9, "zone": "Asia/Tokyo"}}
+
+        def put(name, **fields):
+            """Returns the status, and the numbers of new jobs and new audit entries in the metadata group."""
+            jobs, newest = shop.request("GET /v1/jobs")["jobs"], shop.request("GET /v1/audit")["newest"]
+            status = shop.call(f"PUT /v1/customers/{name}", shop.token, document | fields)[0]
+            new_jobs = len(shop.request("GET /v1/jobs")["jobs"]) - len(jobs)
+            return status, new_jobs, shop.request("GET /v1/audit")["newest"] - newest
+
+        self.assertEqual(put("solo"), (201, 0, 0))
+        self.assertEqual(put("solo"), (200, 1, 2))
+        self.assertEqual(put("named?job=mine"), (201, 1, 2))
+        self.assertEqual(put("family", accounts=[{"id": "team"}]), (201, 1, 2))
+        self.assertEqual(put("team"), (422, 0, 2))
+        self.assertEqual(put("lost", catalogue="unknown"), (422, 0, 2))
+        self.assertEqual(len(shop.request("GET /v1/audit/customers?customer=solo")["lines"]), 1)
+        solo, named = (shop.request(f"GET /v1/customers/{name}/documents") for name in ("solo", "named"))
+        self.assertEqual(solo["hierarchy"]["cycles"], named["hierarchy"]["cycles"])
+
+        reply = shop.request("PUT /v1/customers/polled", document)
+        self.assertEqual(reply["hierarchy"]["first_cycle"], "2026-08")
+        self.assertEqual(shop.request(f"GET /v1/jobs/{reply['job']}")["state"], "done")
+        stranger = shop.json("token create other --role billing --customer solo")["text"]
+        for job, token in [
+            (reply["job"], stranger),
+            (reply["job"] + "61", shop.token),
+            (reply["job"] + "6", shop.token),
+        ]:
+            self.assertEqual(shop.call(f"GET /v1/jobs/{job}", token)[0], 404)
+
     def test_changes_are_audited_outside_the_cluster_metadata(self):
         self.open()
         shop, newest = self.shop, self.shop.request("GET /v1/audit")["newest"]

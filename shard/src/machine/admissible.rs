@@ -44,7 +44,11 @@ pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<
         if let Command::Audited { command, .. } = command
             && !matches!(
                 **command,
-                Command::ChangeCustomer(_) | Command::AmendContract { .. } | Command::Enrol(_) | Command::Books(_)
+                Command::ChangeCustomer(_)
+                    | Command::AmendContract { .. }
+                    | Command::CreateCustomer { .. }
+                    | Command::Enrol(_)
+                    | Command::Books(_)
             )
         {
             return Err(Refusal::new(Reason::Malformed, "this command cannot have an audit record"));
@@ -104,7 +108,9 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
             );
             Err(Refusal::new(Reason::InvalidValue, detail))
         }
-        Command::PutHierarchy { document, job } => check_document(document, job, DOCUMENT_BYTES_MAX),
+        Command::CreateCustomer { document, job } | Command::PutHierarchy { document, job } => {
+            check_document(document, job, DOCUMENT_BYTES_MAX)
+        }
         Command::PutContract { document, job } => check_document(document, job, CONTRACT_BYTES_MAX),
         Command::AmendContract { document, .. } => check_document(document, "", CONTRACT_BYTES_MAX),
         Command::TransferAccount { transfer, .. } => check_document(&[], &transfer.job, 0),

@@ -111,6 +111,7 @@ impl State {
             }
 
             // Documents say who is billed and at what prices.
+            Command::CreateCustomer { document, job } => self.create_customer(document, job, generation),
             Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
             Command::PutContract { document, job } => self.put_contract(document, job, None),
@@ -260,6 +261,7 @@ struct DocumentOwner {
 pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
     match command {
         Command::PutHierarchy { document, .. }
+        | Command::CreateCustomer { document, .. }
         | Command::PutContract { document, .. }
         | Command::AmendContract { document, .. } => {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()

@@ -132,6 +132,9 @@ pub enum Command {
     /// Executes a call's command. If that changes the customer, its slot's audit log gets `record`, the members of a
     /// JSON object. From machine version 3 on.
     Audited { root: AccountId, record: String, command: Box<Command> },
+    /// Creates a customer from a hierarchy without other accounts, together with its directory entry. `job` identifies
+    /// a repetition. From machine version 3 on.
+    CreateCustomer { document: Vec<u8>, job: String },
 }
 
 impl Command {

@@ -103,11 +103,19 @@ async fn set_price(client: &Client, sku: &str, from: String, rate: i128) -> turm
     finish("done", async || client.set_price(request.clone()).await).await
 }
 
-/// The client library lacks this call of the HTTP API, so the nodes are tried in turn.
 async fn set_grace(world: &World, client: &Client, terms: &Terms) -> turmoil::Result {
-    let text = json!({ "cycles": { "grace": format!("{}h", terms.grace_hours) } }).to_string().into();
-    let request =
-        PutDocumentRequest { customer: ENTERPRISE.to_owned(), text, job: terms.name("grace"), wait_ms: WAIT_MS };
+    let document = json!({ "cycles": { "grace": format!("{}h", terms.grace_hours) } });
+    put_customer((world, client), ENTERPRISE.to_owned(), document, terms.name("grace")).await
+}
+
+/// The client library lacks this call of the HTTP API, so the nodes are tried in turn.
+pub async fn put_customer(
+    (world, client): (&World, &Client),
+    customer: String,
+    document: Value,
+    job: String,
+) -> turmoil::Result {
+    let request = PutDocumentRequest { customer, text: document.to_string().into(), job, wait_ms: WAIT_MS };
     for machine in world.machines.iter().cycle() {
         let stub = client.routes().stub(&cluster::address(machine.number))?;
         match timeout(Duration::from_secs(5), stub.unary(PUT_CUSTOMER, request.clone())).await {

@@ -8,7 +8,7 @@ use reckoner_client::client::Client;
 use reckoner_client::proto::{CreateCustomerRequestV2, ReadCustomerAuditRequest, TopUpRequest};
 use reckoner_shard::base::time::CycleId;
 
-use super::changes::{catalogue, submit};
+use super::changes::{catalogue, put_customer, submit};
 use crate::imported_customers::insist;
 use crate::world::World;
 
@@ -43,7 +43,7 @@ impl Wallet {
             async move { insist(async || client.top_up(request.clone()).await).await }
         });
         try_join_all(calls).await?;
-        Ok(())
+        create_twice(world, format!("{NAME}-{}", self.bought.len()), random).await
     }
 
     pub async fn check(&self, client: &Client) -> turmoil::Result {
@@ -61,5 +61,23 @@ impl Wallet {
                     .into())
             }
         }
+    }
+}
+
+/// Two callers create the same customer from a document at once. It must own its account, and be created only once.
+async fn create_twice(world: &World, name: String, random: &mut SmallRng) -> turmoil::Result {
+    let clients = [0, 1].map(|first| world.client_from(random.random(), first));
+    let document = serde_json::json!({ "catalogue": NAME, "cycles": { "close": "manual", "zone": "Europe/Berlin" } });
+    let put = |client| put_customer((world, client), name.clone(), document.clone(), String::new());
+    try_join_all(clients.iter().map(put)).await?;
+
+    let mut request = ReadCustomerAuditRequest::default();
+    request.customer.clone_from(&name);
+    let records = insist(async || clients[0].customer_audit(request.clone()).await).await?.lines;
+    let accounts = insist(async || clients[0].resolve(vec![name.clone()], true).await).await?.accounts;
+    match &accounts[0].memberships[..] {
+        // A job creates it while a catalogue is being changed, and is audited in the metadata group.
+        [only] if only.customer == name && records.len() <= 1 => Ok(()),
+        owners => Err(format!("customer {name} has the owners {owners:?} and the records {records:?}").into()),
     }
 }

@@ -81,7 +81,8 @@ pub(crate) async fn open(context: &Arc<Context>, request: OpenJobRequest) -> Res
     }
 
     let is_new = || context.meta.state().job(&id).is_none_or(JobRow::is_outdated);
-    let ticket = if is_new() { Some(await_turn(context, &id, &draft).await?) } else { None };
+    let subjects = BTreeSet::from_iter(draft.documents.iter().flat_map(|document| subjects_of(&document.content)));
+    let ticket = if is_new() { Some(await_turn(context, &id, subjects).await?) } else { None };
     let _turn = context.turns.wait();
     no_moves(context).await?;
     let (map, reopens) = (shard_client::map(context)?, context.meta.state().job(&id).is_some());
@@ -188,8 +189,11 @@ pub(super) async fn restore_lost(context: &Context, documents: &[ParsedDocument]
 }
 
 /// Waits until no other job changes the same catalogues, customers or accounts.
-async fn await_turn<'c>(context: &'c Arc<Context>, id: &str, draft: &Draft) -> Result<Ticket<'c>, ApiError> {
-    let subjects = BTreeSet::from_iter(draft.documents.iter().flat_map(|document| subjects_of(&document.content)));
+pub(crate) async fn await_turn<'c>(
+    context: &'c Arc<Context>,
+    id: &str,
+    subjects: BTreeSet<String>,
+) -> Result<Ticket<'c>, ApiError> {
     let wait = async {
         let ticket = context.job_queue.enter(subjects).await;
         // A new leader may not have applied the jobs of the one before.

@@ -39,8 +39,9 @@ const REFUSALS_MAX: usize = 10;
 const TEXT_MAX: usize = 128;
 const ITEMS_MAX: usize = 4;
 
-/// The handlers of these calls pass their one command through `Caller::audited`.
-const CUSTOMER_CALLS: [&str; 8] = [
+/// The handlers of these calls pass their one command through `Caller::audited`, or call [`record_in_metadata`].
+const CUSTOMER_CALLS: [&str; 9] = [
+    "Documents.PutCustomer",
     "Profiles.Create",
     "Bills.ChangeSubscription",
     "Amendments.GrantCredit",
@@ -67,7 +68,16 @@ pub async fn begin(
     begin_with(context, &record_of(caller, call, request, encoded)).await
 }
 
-pub(super) async fn begin_with(context: &Arc<Context>, record: &str) -> Result<u64, ApiError> {
+/// Writes a record that was left to the customer's shard, for a call that has failed or that runs as a job.
+pub(crate) async fn record_in_metadata(context: &Arc<Context>, caller: &Caller) -> Result<(), ApiError> {
+    if let Some((record, members)) = caller.audit_record.as_ref().zip(caller.audit_record()) {
+        let entry = begin_with(context, members).await?;
+        record.entry.get_or_init(|| entry);
+    }
+    Ok(())
+}
+
+async fn begin_with(context: &Arc<Context>, record: &str) -> Result<u64, ApiError> {
     let written = write(context, record).await.map_err(|error| {
         ApiError::unavailable(format!(
             "the request was not executed because the audit log cannot be written: {}",

@@ -1,7 +1,7 @@
 //! Who makes a call, as the gate found out; services ask it what the caller may see.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::HeaderMap;
@@ -62,7 +62,23 @@ pub struct Caller {
     /// The ETags of the request's `if-match` header, without quotes and separated by commas.
     pub(super) if_match: String,
     /// The audit record of the call, if the customer's shard has to write it.
-    pub(super) audit_record: Option<Arc<str>>,
+    pub(super) audit_record: Option<Arc<AuditRecord>>,
+    /// The request came without an idempotency key, and this node has given it a random one.
+    pub(crate) has_generated_key: bool,
+}
+
+/// An audit record that the gate has left to the call's handler.
+#[derive(Debug)]
+pub(super) struct AuditRecord {
+    members: String,
+    /// Its number in the metadata group's audit log, once it was written there instead.
+    pub entry: OnceLock<u64>,
+}
+
+impl AuditRecord {
+    pub fn new(members: String) -> Arc<AuditRecord> {
+        Arc::new(AuditRecord { members, entry: OnceLock::new() })
+    }
 }
 
 /// What all calls of one token share on this node.
@@ -131,8 +147,14 @@ impl Caller {
         &self.if_match
     }
 
+    /// The call's audit record, unless the metadata group has it.
     pub(crate) fn audit_record(&self) -> Option<&str> {
-        self.audit_record.as_deref()
+        self.audit_record.as_ref().filter(|record| record.entry.get().is_none()).map(|record| record.members.as_str())
+    }
+
+    /// The number under which the metadata group has that record.
+    pub(super) fn audit_entry(&self) -> Option<u64> {
+        self.audit_record.as_ref()?.entry.get().copied()
     }
 
     /// The call's command for a customer, with its audit record unless the gate has written that.

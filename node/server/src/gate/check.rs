@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use tonic::metadata::MetadataMap;
 
 use super::audit::{self, NOBODY, RefusalLog};
-use super::caller::{self, AUDIT_RECORD_KEY, Caller, CallerAccount, CallerKind, ON_BEHALF_KEY};
+use super::caller::{self, AUDIT_RECORD_KEY, AuditRecord, Caller, CallerAccount, CallerKind, ON_BEHALF_KEY};
 use super::grant::{ROLES, allows_address};
 use super::jwt::Provider;
 use super::rates::Rate;
@@ -115,17 +115,17 @@ impl Gate {
             return self.admit(caller, call, request, encoded).await;
         }
         if self.check_request(caller, call, request).await? {
-            caller.audit_record = Some(audit::record_of(caller, &call.name, request, encoded).into());
+            caller.audit_record = Some(AuditRecord::new(audit::record_of(caller, &call.name, request, encoded)));
         }
         Ok(None)
     }
 
     /// [`Gate::leave`] for such a call. A failed one may never have reached its shard, so it is recorded here.
-    pub(crate) async fn leave_call(&self, caller: &Caller, mut entry: Option<u64>, result: &str) {
-        if let Some(record) = caller.audit_record().filter(|_| result != "ok") {
-            entry = timeout(LATEST_TIMEOUT, audit::begin_with(&self.context, record)).await.ok().and_then(Result::ok);
+    pub(crate) async fn leave_call(&self, caller: &Caller, entry: Option<u64>, result: &str) {
+        if result != "ok" {
+            let _ = timeout(LATEST_TIMEOUT, audit::record_in_metadata(&self.context, caller)).await;
         }
-        self.leave(entry, result).await;
+        self.leave(entry.or(caller.audit_entry()), result).await;
     }
 
     /// Returns whether the request needs an audit record.
@@ -209,8 +209,15 @@ impl Gate {
             }
         };
         let record = (kind == CallerKind::Node).then(|| binary_header(headers, AUDIT_RECORD_KEY)).flatten();
-        let audit_record = record.map(|bytes| String::from_utf8_lossy(&bytes).into());
-        Ok(Caller { kind, from: peer.address, account, if_match: String::new(), audit_record })
+        let audit_record = record.map(|bytes| AuditRecord::new(String::from_utf8_lossy(&bytes).into()));
+        Ok(Caller {
+            kind,
+            from: peer.address,
+            account,
+            if_match: String::new(),
+            audit_record,
+            has_generated_key: false,
+        })
     }
 
     fn account_of_link(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {

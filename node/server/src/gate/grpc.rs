@@ -70,7 +70,12 @@ async fn pass(
 ) -> Result<Response, ApiError> {
     request.extensions_mut().insert(caller.clone());
     if !Gate::reads_request(caller, call) {
-        return Ok(next.run(request).await);
+        let response = next.run(request).await;
+        // The handler has written a record that another node forwarded.
+        if let entry @ Some(_) = caller.audit_entry() {
+            gate.leave(entry, &result_of(&response)).await;
+        }
+        return Ok(response);
     }
 
     // The service gets exactly the one message that the gate has seen.

@@ -51,8 +51,9 @@ pub async fn answer(
     body: Body,
 ) -> Result<Response, Problem> {
     let context = &gate.context;
-    let (request, wants_csv) = request_of(context, call, route, parts, body).await?;
+    let (mut request, wants_csv) = request_of(context, call, route, parts, body).await?;
     let caller = &mut caller.with_if_match(&parts.headers)?;
+    caller.has_generated_key = generate_key(call, &mut request);
     check_if_match_supported(context, caller.if_match()).await?;
     let entry = gate.admit_call(caller, call, &request, None).await?;
 
@@ -187,7 +188,15 @@ fn set_parameters(request: &mut DynamicMessage, allowed: &[&Field], given: &[(St
     }
 }
 
-/// Sets a field that a header speaks of, or that is drawn.
+/// Gives the request a random key if it needs one and has none. Returns whether it did.
+fn generate_key(call: &Call, request: &mut DynamicMessage) -> bool {
+    let is_missing = |field: &&Field| field.has(Form::Random) && !request.has_field(&field.descriptor);
+    let Some(field) = fields::of(&call.method.input()).iter().find(is_missing) else { return false };
+    request.set_field(&field.descriptor, Value::String(hex(&rand::random::<[u8; 32]>())));
+    true
+}
+
+/// Sets a field that comes from a header.
 fn set_from_headers(
     context: &Context,
     request: &mut DynamicMessage,
@@ -208,9 +217,6 @@ fn set_from_headers(
             );
         }
         request.set_field(&field.descriptor, Value::String(key.to_owned()));
-    }
-    if field.has(Form::Random) && !request.has_field(&field.descriptor) {
-        request.set_field(&field.descriptor, Value::String(hex(&rand::random::<[u8; 32]>())));
     }
 
     // RFC 7240: a preference that is not understood is passed over.

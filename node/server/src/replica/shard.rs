@@ -267,9 +267,10 @@ impl Shard {
         // A replica of an older release would halt at a command that it cannot decode.
         let is_newer = |command: &Command| match command {
             Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
-            Command::IfMatch { .. } | Command::Audited { .. } | Command::ChangeCustomer(_) => {
-                self.machine_version() < THIRD_MACHINE
-            }
+            Command::IfMatch { .. }
+            | Command::Audited { .. }
+            | Command::ChangeCustomer(_)
+            | Command::CreateCustomer { .. } => self.machine_version() < THIRD_MACHINE,
             _ => false,
         };
         if commands.iter().any(is_newer) {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::etags;
+use crate::account::directory::ALWAYS;
 use crate::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use crate::base::profile::ProfileChange;
 use crate::base::refusal::Reason;
@@ -95,5 +96,40 @@ fn a_version_may_change_only_what_is_still_open() {
             let expected = (!is_allowed || machine == SECOND_MACHINE).then_some(Reason::EffectiveTooEarly);
             assert_eq!(shard.activate(version.clone(), 4).err(), expected, "case {case}, version {machine}");
         }
+    }
+}
+
+#[test]
+fn one_command_creates_the_customer_that_a_job_would() {
+    let create = |name: &str, first: &str, more: &str, job: &str| Command::CreateCustomer {
+        document: hierarchy(name, first, more),
+        job: job.to_owned(),
+    };
+    let claim = |name: &str, root: &str| Command::PutDirectory {
+        account: account(name),
+        root: account(root),
+        periods: vec![ALWAYS],
+    };
+    let slots = |shard: &mut TestShard| shard.state.view().digest().slots;
+    let (mut shard, mut by_job) = (TestShard::new(), TestShard::new());
+    shard.ok(create("acme", "2024-09", "", "first"));
+    by_job.ok(Command::PutHierarchy { document: hierarchy("acme", "2024-09", ""), job: "first".to_owned() });
+    by_job.ok(claim("acme", "acme"));
+    assert_eq!(slots(&mut shard), slots(&mut by_job));
+
+    shard.ok(claim("team", "acme"));
+    shard.ok(Command::Enrol(enrolment(&[("imported", 1)], None)));
+    let before = slots(&mut shard);
+    for (command, expected) in [
+        (create("acme", "2024-09", "", "first"), Ok(Done::Unchanged)),
+        (create("acme", "2024-09", "", "second"), Err(Reason::VersionConflict)),
+        (create("team", "2024-09", "", "job"), Err(Reason::VersionConflict)),
+        (create("imported", "2024-09", "", "job"), Err(Reason::VersionConflict)),
+        (create("new", "2020-01", "", "job"), Err(Reason::EffectiveTooEarly)),
+        (create("new", "2024-09", r#","accounts":[{"id":"a"}]"#, "job"), Err(Reason::InvalidDocument)),
+        (create("new", "2024-09", r#","partial":true"#, "job"), Err(Reason::InvalidDocument)),
+    ] {
+        assert_eq!(shard.command(command), expected);
+        assert_eq!(slots(&mut shard), before);
     }
 }

@@ -149,7 +149,7 @@ impl State {
         refuse_problems(document.check_currency(currency).into_iter().collect())
     }
 
-    fn create_hierarchy(
+    pub(super) fn create_hierarchy(
         &mut self,
         document: &HierarchyDocument,
         bytes: &[u8],
@@ -300,7 +300,7 @@ impl State {
     }
 }
 
-fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Result<D, Refusal> {
+pub(super) fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Result<D, Refusal> {
     let refuse = |detail| Err(Refusal::new(Reason::InvalidDocument, detail));
     if bytes.len() > max {
         return refuse(format!("the document has {} bytes, but the limit is {max}; split the document", bytes.len()));
@@ -311,7 +311,7 @@ fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Re
     }
 }
 
-fn refuse_problems(problems: Vec<Problem>) -> Result<(), Refusal> {
+pub(super) fn refuse_problems(problems: Vec<Problem>) -> Result<(), Refusal> {
     if problems.iter().any(Problem::is_error) { Err(refusal_of(&problems)) } else { Ok(()) }
 }
 

@@ -166,6 +166,7 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::FenceProducer { producer, epoch } => {
             Kind::FenceProducer(wire::FenceProducer { producer: producer.to_string(), epoch: *epoch })
         }
+        Command::CreateCustomer { document: bytes, job } => Kind::CreateCustomer(document(bytes, job)),
         Command::PutHierarchy { document: bytes, job } => Kind::PutHierarchy(document(bytes, job)),
         Command::PutDirectory { account, root, periods } => Kind::PutDirectory(wire::PutDirectory {
             account: account.to_string(),
@@ -308,6 +309,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             epoch: open.epoch,
             file: open.file.as_ref().map(file_from_wire).transpose()?,
         },
+        Kind::CreateCustomer(put) => Command::CreateCustomer { document: put.document, job: put.job },
         Kind::PutHierarchy(put) => Command::PutHierarchy { document: put.document, job: put.job },
         Kind::PutDirectory(put) => Command::PutDirectory {
             account: account(&put.account)?,

@@ -126,6 +126,8 @@ fn history() -> Vec<TestShard> {
     let document = hierarchy("globex", "2024-09", r#","accounts":[{"id":"g"},{"id":"h"}]"#);
     store.shard.ok(Command::PutHierarchy { document, job: String::new() }.if_match(&account("globex"), &etag));
 
+    store.shard.ok(Command::CreateCustomer { document: hierarchy("solo", "2024-11", ""), job: "solo".to_owned() });
+
     // A top-up issues its invoice, and the second one has an audit record.
     for id in ["first", "second"] {
         let top_up = GrantRequest::TopUp { id: id.into(), prepayment: None, amount: Money::ONE, is_automatic: false };
@@ -461,6 +463,7 @@ fn kind(command: &Command) -> &'static str {
         Command::IfMatch { .. } => "if-match",
         Command::ChangeCustomer(_) => "change-customer",
         Command::Audited { .. } => "audited",
+        Command::CreateCustomer { .. } => "create-customer",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -468,7 +471,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 37;
+const KINDS: usize = 38;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
 use super::changes;
+use super::creation;
 use super::import;
 use super::jobs;
 use super::sign_up;
@@ -106,7 +107,13 @@ impl Documents for DocumentsService {
 
     async fn job(&self, request: Request<JobRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, request) = caller::split(request)?;
-        Ok(Response::new(jobs::wait(&self.0, &caller, request).await?))
+        let job = request.job.clone();
+        Ok(Response::new(match jobs::wait(&self.0, &caller, request).await {
+            Err(ApiError::Refused(unknown)) => {
+                creation::job_status(&self.0, &caller, &job).await?.ok_or(ApiError::Refused(unknown))?
+            }
+            reply => reply?,
+        }))
     }
 
     async fn list_accounts(

@@ -4,6 +4,7 @@ pub mod accounts;
 mod amendment;
 pub mod catalogue;
 pub(super) mod changes;
+mod creation;
 pub mod documents;
 pub(super) mod grants;
 mod import;

@@ -8,19 +8,23 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use reckoner_files::documents::{Draft, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::{
-    ApplyTextRequest, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpVerdict,
+    ApplyTextRequest, Hierarchy, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply,
+    SignUpVerdict,
 };
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::etags;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::jobs::{self, Change};
-use super::texts;
+use super::{creation, texts};
 use crate::api::wire;
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::JobDocument;
-use crate::gate::caller::{self, Caller};
+use crate::gate::audit;
+use crate::gate::caller::Caller;
 use crate::routing::context::Context;
+use crate::routing::roster;
 
 /// Customers that are looked up at once.
 const LOOKUPS_AT_ONCE: usize = 32;
@@ -45,18 +49,32 @@ pub async fn one(
     request: PutDocumentRequest,
 ) -> Result<PutCustomerReply, ApiError> {
     let PutDocumentRequest { customer, text, job, wait_ms } = request;
+    let root = wire::account_in(&customer)?;
+    if creation::try_create(context, caller, &root, (&text, &job)).await? {
+        let (job, hierarchy) = (creation::job_id(&root), summary(context, &root).await?);
+        return Ok(PutCustomerReply { verdict: "created".to_owned(), job, hierarchy });
+    }
+
+    audit::record_in_metadata(context, caller).await?;
     let change = Change::new(job, wait_ms, [customer.as_bytes(), &text]);
     let draft = texts::on_worker(context, move || texts::draft(texts::BODY, &text)).await?;
-    let _turn = context.customer_locks.lock(&wire::account_in(&customer)?).await;
+    let _turn = context.customer_locks.lock(&root).await;
     let (done, applied) =
         apply(context, caller, change, vec![prepare(context, customer.clone(), draft).await?]).await?;
     if done.state != "done" {
         return Ok(PutCustomerReply { verdict: done.state, job: done.job, hierarchy: None });
     }
-    let listed =
-        context.client.list_accounts(ListAccountsRequest { customer, page_size: 1, ..Default::default() }).await;
-    let hierarchy = listed.map_err(ApiError::of_client)?.customers.pop();
+    let hierarchy = summary(context, &root).await?;
     Ok(PutCustomerReply { verdict: verdict(context, &applied[0]).await?.to_owned(), job: done.job, hierarchy })
+}
+
+/// Never returns a redirect, which would make the caller repeat a request that has taken effect.
+async fn summary(context: &Arc<Context>, root: &AccountId) -> Result<Option<Hierarchy>, ApiError> {
+    if let Ok((shard, read)) = wire::read_of(context, root, None).await {
+        return roster::hierarchy(context, &read.view, root, shard).map(Some);
+    }
+    let request = ListAccountsRequest { customer: root.to_string(), page_size: 1, ..Default::default() };
+    Ok(context.client.list_accounts(request).await.map_err(ApiError::of_client)?.customers.pop())
 }
 
 /// Signs up the customer of each line. A line that is refused holds no other up.
@@ -167,7 +185,7 @@ fn split_refusal<T>(result: Result<T, ApiError>) -> Result<Result<T, Refusal>, A
 
 async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Result<Candidate, ApiError> {
     let (before, etags) = hierarchy_of(context, &customer).await?;
-    let defaults = before.clone().unwrap_or_else(|| json!({ "cycles": { "first": caller::now(context).cycle() } }));
+    let defaults = before.clone().unwrap_or_else(|| creation::defaults(context));
     texts::on_worker(context, move || {
         let document = texts::complete(draft.clone(), "Hierarchy", ("customer", &customer), defaults)?;
         Ok(Candidate { customer, draft, document: JobDocument { etags, ..JobDocument::new(0, document) }, before })

@@ -89,7 +89,7 @@ pub fn complete(draft: Draft, kind: &str, name: (&str, &str), defaults: Value) -
     Ok(checked(&[read_draft(draft, kind, name, defaults)?], Vec::new())?.remove(0))
 }
 
-fn read_draft(
+pub(super) fn read_draft(
     draft: Draft,
     kind: &str,
     (key, name): (&str, &str),

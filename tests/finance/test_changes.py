@@ -43,6 +43,30 @@ class ChangesTest(PriceListTest):
                 [self.estimate(name, cycle) for cycle in ("2026-08", "2026-09")], ["240.00", "300.00"], order
             )
 
+    def test_repeated_estimates_follow_every_input_of_the_cached_terms_and_bills(self):
+        def check(name, cycle, expected):
+            self.assertEqual([self.estimate(name, cycle) for _ in range(3)], [expected] * 3)
+
+        rates = [{"name": "VAT", "percent": "19", "countries": ["DE"]}, {"name": "VAT", "percent": "10"}]
+        self.apply(customer("acme", "2026-09"), customer("birch", "2026-09"), tax("2026-09", "", rates=rates))
+        self.use("acme", "2026-09-10", "2026-10-01")
+        self.use("birch", "2026-09-10")
+        check("acme", "2026-09", "330.00")  # 100 x 3, and 10%
+        self.shop.request("PATCH /v1/customers/acme/profile", {"country": "DE"})
+        check("acme", "2026-09", "357.00")  # 19%
+        check("birch", "2026-09", "330.00")
+        check("acme", "2026-10", "357.00")
+        self.apply(tax("2026-10", "20"))
+        check("acme", "2026-10", "360.00")
+        check("acme", "2026-09", "357.00")
+        self.close("acme", "2026-09")
+        self.shop.request("POST /v1/customers/acme/credits", {"id": "welcome", "amount": 100})
+        check("acme", "2026-10", "240.00")  # (300 - 100) x 1.2
+        for day in ("2026-10-02", "2026-10-03"):
+            self.shop.run("bills issue --customer acme --cycle 2026-10")
+            self.use("acme", day)
+            check("acme", "2026-10", "360.00")  # only the usage since the interim bill
+
     def test_changes_of_one_customer_are_merged_and_an_account_gets_one_owner(self):
         self.apply(customer("acme"), customer("birch"))
         for days in range(1, 6):

@@ -75,6 +75,9 @@ pub struct Options {
     /// Instead: give one customer so many top-ups over five years
     #[arg(long, value_name = "TOP_UPS", conflicts_with_all = ["customers", "months", "connections"])]
     pub history: Option<u64>,
+    /// Instead: query one prepaid customer for each connection, with a usage event before each query
+    #[arg(long, conflicts_with_all = ["customers", "months", "history"])]
+    pub reads: bool,
 }
 
 /// The method and path of a call, and its body.
@@ -113,6 +116,7 @@ pub async fn run(options: &Options) -> Result<()> {
     println!("{}", process::machine());
     match options.history {
         Some(top_ups) => business.history(first, top_ups.div_ceil(HISTORY_MONTHS)).await?,
+        None if options.reads => business.reads(noon(first, 0)).await?,
         None => business.months(first, options).await?,
     }
     println!("{:<28}{:>10}{:>10}{:>13}", "work", "count", "node µs", "log entries");
@@ -160,6 +164,26 @@ impl Business {
         self.calls("allowance", customers.min(READS_MAX), &|n| call("GET", n, "allowance", Value::Null)).await
     }
 
+    /// A query costs the difference between an event with that query and an event alone.
+    async fn reads(&mut self, now: Timestamp) -> Result<()> {
+        let customers = self.connections;
+        self.calls("sign-up", customers, &|n| sign_up(n, "Europe/Berlin", 1)).await?;
+        self.calls("top-up", customers, &|n| top_up(n, 0)).await?;
+        let count = READS_MAX.next_multiple_of(customers);
+        let steps =
+            [("event", None), ("event and allowance", Some("allowance")), ("event and estimate", Some("estimate"))];
+        for (round, (name, query)) in (0..9).zip(steps.into_iter().cycle()) {
+            // Each connection has one customer. An event's time is part of its id.
+            let request = |number: u64| match (query, number % customers, number / customers) {
+                (Some(path), n, turn) if turn % 2 == 1 => call("GET", n, path, Value::Null),
+                (_, n, turn) => usage(n..n + 1, Timestamp(now.0 - (round * 2 * count + turn) as i64)),
+            };
+            let cost = self.cost(if query.is_some() { 2 * count } else { count }, &request).await?;
+            self.add(name, &Cost { count, ..cost });
+        }
+        Ok(())
+    }
+
     async fn history(&mut self, mut cycle: CycleId, monthly: u64) -> Result<()> {
         self.calls("sign-up", 1, &|_| sign_up(0, "UTC", 1)).await?;
         for month in 0..HISTORY_MONTHS - 1 {
@@ -184,6 +208,12 @@ impl Business {
     }
 
     async fn calls(&mut self, name: &'static str, count: u64, call: &dyn Fn(u64) -> Call) -> Result<()> {
+        let cost = self.cost(count, call).await?;
+        self.add(name, &cost);
+        Ok(())
+    }
+
+    async fn cost(&self, count: u64, call: &dyn Fn(u64) -> Call) -> Result<Cost> {
         let request = |number| {
             let (token, (line, body)) = (&self.token, call(number));
             let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -196,8 +226,7 @@ impl Business {
         let (nodes, before) = (std::slice::from_ref(&self.node), self.node.log_entries().await?);
         let (_, cpu_seconds) = measure(nodes, self.connections, count, &request, &Value::Null).await?;
         let log_entries = self.node.log_entries().await? - before;
-        self.add(name, &Cost { count, cpu_seconds, log_entries });
-        Ok(())
+        Ok(Cost { count, cpu_seconds, log_entries })
     }
 
     /// Moves the clock, waits until the logs stand still, and counts the new bills.

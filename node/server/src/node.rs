@@ -478,6 +478,7 @@ fn share(
         stores: Probes::new(environment.small_reads),
         blobs: environment.blobs,
         bills: Arc::new(WriteBehind::new(environment.bills)),
+        parsed_bills: Default::default(),
         run_indexes: Default::default(),
         clock: environment.clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),

@@ -43,4 +43,4 @@ mod halted_test;
 #[doc(hidden)]
 pub use changes::proposal;
 #[doc(hidden)]
-pub use invoicing::wallets;
+pub use invoicing::{cycle_terms, wallets};

@@ -10,6 +10,7 @@ use super::customers::profile_table::ProfileTable;
 pub use super::customers::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
 use super::customers::roots::Roots;
 use super::encoding::wire_state;
+use super::invoicing::cycle_terms::CycleTerms;
 use super::invoicing::timetable::Timetable;
 use super::metering::epochs::Epochs;
 pub use super::metering::meter_row::MeterRow;
@@ -62,6 +63,12 @@ pub trait Blobs {
     /// What [`ContractVersion::compile`] answers; a node may remember it.
     fn contract(&self, version: &ContractVersion) -> Result<Arc<Contract>, Refusal> {
         version.compile().map(Arc::new)
+    }
+
+    /// Compiles a customer's terms. A node may cache the result under their key.
+    #[doc(hidden)]
+    fn terms(&self, terms: &CycleTerms<'_>) -> Result<Option<Arc<Contract>>, Refusal> {
+        terms.compile(|version| self.contract(version))
     }
 }
 

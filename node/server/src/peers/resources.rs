@@ -10,6 +10,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::task::Offload;
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,7 @@ use crate::outside::mail::smtp::Mailer;
 use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
+use crate::store::parsed_cache::ParsedCache;
 use crate::store::probe::Probes;
 use crate::store::run_index::RunIndexes;
 use crate::store::write_behind::WriteBehind;
@@ -66,6 +68,9 @@ pub struct Resources {
     pub stores: Arc<Probes>,
     pub blobs: Arc<dyn BlobStore>,
     pub bills: Arc<WriteBehind>,
+    /// Small bills that estimates and balance queries have read.
+    #[doc(hidden)]
+    pub parsed_bills: ParsedCache<BillBody>,
     pub run_indexes: RunIndexes,
     pub catalogues: Arc<Catalogues>,
     /// Whether there is room on the disks of this node and of others.

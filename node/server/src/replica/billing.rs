@@ -29,6 +29,9 @@ use crate::peers::resources::Resources;
 use crate::peers::{blobs, contents, history};
 use crate::store::bills::BillStore as _;
 
+/// Rating a customer with larger bills takes much longer than reading them.
+const CACHED_BILL_BYTES_MAX: usize = 16 << 10;
+
 /// What of a cycle is to be folded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoldScope {
@@ -197,9 +200,8 @@ async fn source_alone(
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
     let view = history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
-    let cycles = view.cycles(root)?;
-    let reads_disk = cycle < cycles.open || cycles.off_cycle_of(cycle).next().is_some();
-    let size = if reads_disk { usize::MAX } else { view.change_size(root) + view.stored_values(root) };
+    let lines = cached_lines(resources, &*view.cycles(root)?, cycle, wanted);
+    let size = lines.map_or(usize::MAX, |lines| lines + view.change_size(root) + view.stored_values(root));
     let workers = workers::for_size(resources.workers.as_ref(), size);
     loop {
         let (asked, here, root) = (view.clone(), resources.clone(), root.clone());
@@ -210,6 +212,17 @@ async fn source_alone(
             Err(lost) => return Err(Refusal::new(Reason::ResourceExhausted, lost.to_string())),
         };
         supply(resources, missing).await?;
+    }
+}
+
+/// The number of lines on the earlier bills that a source needs. `None` if it has to read the disk.
+fn cached_lines(resources: &Resources, cycles: &Cycles, cycle: CycleId, wanted: FoldScope) -> Option<usize> {
+    let lines = |hash: &Hash| Some(resources.parsed_bills.get(hash)?.lines.len());
+    match wanted {
+        _ if cycle < cycles.open => None,
+        FoldScope::Due => None,
+        FoldScope::Now => cycles.rated_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
+        FoldScope::Balances => cycles.balance_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
     }
 }
 
@@ -273,7 +286,9 @@ pub fn gather(
         let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
         fold.earlier = cycles.balance_documents(cycle).map(|(_, bill)| bill.content()).collect();
     }
-    let earlier = fold.earlier.iter().map(|bill| body(resources, view, root, cycle, bill.body_hash));
+    // A new bill names the earlier ones, so they must be intact on disk.
+    let read = if wanted == FoldScope::Due { body } else { cached_body };
+    let earlier = fold.earlier.iter().map(|bill| read(resources, view, root, cycle, bill.body_hash));
     let voided = cause.as_ref().and_then(|_| view.cycles(root).ok()).map(|own| own.bills_being_voided());
     let voided =
         voided.into_iter().flatten().map(|hash| body(resources, view, root, cycle, hash)).collect::<Result<_, _>>()?;
@@ -328,9 +343,31 @@ fn body(
     cycle: CycleId,
     hash: Hash,
 ) -> Result<BillBody, FoldUnavailable> {
+    decode(&content(resources, view, root, cycle, hash)?)
+}
+
+/// The same from memory, if it was read recently.
+fn cached_body(
+    resources: &Resources,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+    hash: Hash,
+) -> Result<BillBody, FoldUnavailable> {
+    if let Some(cached) = resources.parsed_bills.get(&hash) {
+        return Ok(BillBody::clone(&cached));
+    }
     let bytes = content(resources, view, root, cycle, hash)?;
+    let body = decode(&bytes)?;
+    if bytes.len() <= CACHED_BILL_BYTES_MAX {
+        resources.parsed_bills.offer(hash, || (Arc::new(body.clone()), bytes.len()));
+    }
+    Ok(body)
+}
+
+fn decode(bytes: &[u8]) -> Result<BillBody, FoldUnavailable> {
     // Its hash is right, so it was written by a program that knows more.
-    codec::decode(&bytes)
+    codec::decode(bytes)
         .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
 }
 

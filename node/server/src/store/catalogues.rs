@@ -8,27 +8,26 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::state::{Blobs, ContractVersion};
+use reckoner_shard::machine::cycle_terms::CycleTerms;
+use reckoner_shard::machine::state::Blobs;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::blobs::BlobStore;
 use super::content::Hash;
-
-/// A longer contract is compiled for each fold, so that the 256 that are remembered take little memory.
-const RECENT_CONTRACT_BYTES_MAX: usize = 16 << 10;
+use super::parsed_cache::ParsedCache;
 
 /// The compiled catalogues of a node; kept until the process ends, since any cycle not yet issued may name them.
 pub struct Catalogues {
     blobs: Arc<dyn BlobStore>,
     compiled: RwLock<HashMap<Hash, Arc<Catalogue>>>,
-    /// One for each first byte of a hash. Compiling the contract is a fifth of a small estimate's time.
-    recent_contracts: RwLock<HashMap<u8, (Hash, Arc<Contract>)>>,
+    /// Compiled terms of busy customers.
+    terms: ParsedCache<Contract>,
 }
 
 impl Catalogues {
     pub fn new(blobs: Arc<dyn BlobStore>) -> Self {
-        Self { blobs, compiled: RwLock::default(), recent_contracts: RwLock::default() }
+        Self { blobs, compiled: RwLock::default(), terms: ParsedCache::default() }
     }
 
     /// The catalogue under `hash`, compiled now if it was not yet; `None` where its document is not here. May block.
@@ -58,16 +57,12 @@ impl Blobs for Catalogues {
         self.compiled.read().get(hash).cloned()
     }
 
-    fn contract(&self, version: &ContractVersion) -> Result<Arc<Contract>, Refusal> {
-        if let Some((hash, contract)) = self.recent_contracts.read().get(&version.hash[0])
-            && *hash == version.hash
-        {
-            return Ok(contract.clone());
+    fn terms(&self, terms: &CycleTerms<'_>) -> Result<Option<Arc<Contract>>, Refusal> {
+        let key = terms.key();
+        if let cached @ Some(_) = self.terms.get(&key) {
+            return Ok(cached);
         }
-        let contract = Arc::new(version.compile()?);
-        if version.document.len() <= RECENT_CONTRACT_BYTES_MAX {
-            self.recent_contracts.write().insert(version.hash[0], (version.hash, contract.clone()));
-        }
-        Ok(contract)
+        let compiled = terms.compile(|version| self.contract(version))?;
+        Ok(compiled.inspect(|contract| self.terms.offer(key, || (contract.clone(), terms.source_bytes()))))
     }
 }

@@ -7,6 +7,7 @@ pub mod content;
 pub mod database;
 pub mod id_runs;
 pub mod packs;
+pub(crate) mod parsed_cache;
 pub mod probe;
 pub mod run_index;
 pub mod timed_journal;

@@ -33,17 +33,23 @@ impl RootRow {
         !self.is_imported && self.plain_until == self.hierarchy.first && self.was_imported()
     }
 
+    /// The contract that the customer was imported with.
+    pub(in crate::machine) fn imported_contract(&self) -> Option<&ContractVersion> {
+        let is_first =
+            |contract: &&ContractVersion| contract.version == 1 && contract.effective == self.hierarchy.first;
+        self.contracts.iter().find(is_first).filter(|_| self.was_imported())
+    }
+
     /// The facts that select the shared terms for one of the customer's contract versions.
     pub fn terms_basis(&self, own: Option<&ContractDocument>, residence: Residence) -> TermsBasis {
-        let overrides = own.filter(|own| own.name.is_some() && self.was_imported()).and_then(|own| {
-            let original =
-                self.contracts.iter().find(|own| own.version == 1 && own.effective == self.hierarchy.first)?;
-            overrides(&ContractDocument::from_json(&original.document).ok()?, own)
-        });
+        let overrides = own
+            .filter(|own| own.name.is_some())
+            .and_then(|own| overrides(&ContractDocument::from_json(&self.imported_contract()?.document).ok()?, own));
         TermsBasis { residence, overrides }
     }
 
     /// A cycle's contract with the shared terms of its catalogue. `None` if none apply.
+    /// `CycleTerms::key` must cover every input.
     pub(in crate::machine) fn merged_contract(
         &self,
         cycle: CycleId,

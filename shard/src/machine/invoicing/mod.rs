@@ -3,6 +3,8 @@
 pub mod archive;
 pub mod billing_runs;
 pub mod contents;
+#[doc(hidden)]
+pub mod cycle_terms;
 pub mod cycles;
 pub mod due;
 pub mod fold_source;

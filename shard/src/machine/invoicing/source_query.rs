@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::cycle_terms::CycleTerms;
 use super::fold_source::{FoldContract, FoldSource, NoSource};
 use crate::base::id::AccountId;
 use crate::base::money::Money;
@@ -67,8 +68,7 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
         self.source_with(row, (cycle, run), blobs, &|version, residence, catalogue| {
-            let merged = row.merged_contract(cycle, (version, residence), catalogue)?.map(|terms| Ok(Arc::new(terms)));
-            merged.or_else(|| version.map(|version| blobs.contract(version))).transpose()
+            blobs.terms(&CycleTerms { row, cycle, version, residence, catalogue })
         })
     }
 

@@ -195,7 +195,8 @@ pub async fn estimate(
     }
 
     let source = source_of(context, read, root, cycle).await?;
-    let folded = workers::run(context.workers.as_ref(), move || source.estimates()).await;
+    let folded =
+        workers::run(workers::for_size(context.workers.as_ref(), source.size()), move || source.estimates()).await;
     let folded = folded.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
     let bodies = folded.map_err(|message| ApiError::Broken { message })?;
     Ok(bodies.into_iter().filter(|(_, body)| payer.is_empty() || body.payer.as_str() == payer).collect())

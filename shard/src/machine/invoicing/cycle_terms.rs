@@ -1,0 +1,66 @@
+//! The inputs of a customer's compiled terms in one cycle, with a key under which a node may cache the result.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::base::hash::Hash;
+use crate::base::refusal::Refusal;
+use crate::base::residence::Residence;
+use crate::base::time::CycleId;
+use crate::contract::terms::Contract;
+use crate::machine::customers::root_row::{ContractVersion, RootRow};
+use crate::pricing::catalogue::Catalogue;
+
+/// A customer's contract version and the shared terms of its catalogue, before they are merged.
+pub struct CycleTerms<'a> {
+    pub(super) row: &'a RootRow,
+    pub(super) cycle: CycleId,
+    pub(super) version: Option<&'a ContractVersion>,
+    pub(super) residence: Residence,
+    pub(super) catalogue: &'a Catalogue,
+}
+
+impl CycleTerms<'_> {
+    /// `unmerged` compiles a contract that has no shared terms. Returns `None` for a customer with neither.
+    pub fn compile(
+        &self,
+        unmerged: impl FnOnce(&ContractVersion) -> Result<Arc<Contract>, Refusal>,
+    ) -> Result<Option<Arc<Contract>>, Refusal> {
+        match self.row.merged_contract(self.cycle, (self.version, self.residence), self.catalogue)? {
+            Some(merged) => Ok(Some(Arc::new(merged))),
+            None => self.version.map(unmerged).transpose(),
+        }
+    }
+
+    /// A hash of everything that [`CycleTerms::compile`] reads.
+    pub fn key(&self) -> Hash {
+        let CycleTerms { row, cycle, version, residence, catalogue } = *self;
+        let mut hasher = blake3::Hasher::new();
+        for version in [version, row.imported_contract()] {
+            let (hash, is_amendment) = version.map(|version| (version.hash, version.is_amendment)).unwrap_or_default();
+            hasher.update(&hash).update(&[is_amendment.into()]);
+        }
+        for number in [cycle.ordinal(), row.hierarchy.first.ordinal(), residence.code()] {
+            hasher.update(&number.to_le_bytes());
+        }
+        *hasher.update(&catalogue.hash).update(row.hierarchy.root.as_str().as_bytes()).finalize().as_bytes()
+    }
+
+    /// Roughly the most JSON that it is compiled from: the contract, one shared contract and one list of tax rates.
+    pub fn source_bytes(&self) -> usize {
+        let shared = self.catalogue.shared.iter().map(|terms| terms.fields.values().map(json_bytes).sum::<usize>());
+        self.version.map_or(0, |version| version.document.len()) + 2 * shared.max().unwrap_or(0)
+    }
+}
+
+fn json_bytes(value: &Value) -> usize {
+    const MEMBER_BYTES: usize = 12;
+    MEMBER_BYTES
+        + match value {
+            Value::String(text) => text.len(),
+            Value::Array(items) => items.iter().map(json_bytes).sum(),
+            Value::Object(members) => members.values().map(json_bytes).sum(),
+            _ => 0,
+        }
+}

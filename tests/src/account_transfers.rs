@@ -99,6 +99,11 @@ pub async fn work(world: World, going: TransferProgress, quiet: bool) -> turmoil
             (_, Some(refusal)) if refusal.reason == "EFFECTIVE_TOO_EARLY" && is_rash => {
                 world.heard("the account stays");
             }
+            // The node that took the job was removed before it had copied the document.
+            (_, Some(refusal)) if refusal.reason == "PRECONDITION_FAILED" => {
+                is_known = false;
+                continue;
+            }
             _ => world.violated(format!("the account does not move: {job:?}")),
         }
         going.may_come.store(true, Ordering::SeqCst);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_shard::account::transfer::AccountTransferDocument;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -15,7 +16,7 @@ use tokio::time::timeout;
 
 use super::catalogue_versions::{CatalogueVersions, compiled};
 use super::job::{self, Content};
-use super::upgrade::cluster_version;
+use super::upgrade::{cluster_supports, cluster_version};
 use crate::base::error::ApiError;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::internal::StageBlobRequest;
@@ -98,7 +99,15 @@ pub(super) async fn content(
 /// fetches it when an entry names it.
 async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let hash = hash_of(job, step)?;
-    let bytes = blobs::blob(context, &hash).await.map_err(ApiError::unavailable)?;
+    let Some(bytes) = blobs::blob_unless_lost(context, &hash).await.map_err(ApiError::unavailable)? else {
+        // Staging comes before every change. This reason frees the job's id, which older releases do not support.
+        let detail = "the only node with this document was removed or lost it; nothing was applied, so send \
+                      the request again";
+        return Err(match cluster_supports(context, THIRD_MACHINE).await {
+            true => Refusal::new(Reason::PreconditionFailed, detail).into(),
+            false => ApiError::unavailable(blobs::NOT_REACHABLE),
+        });
+    };
     let state = context.meta.state();
     let calls = state.nodes().filter(|node| node.id != context.node).map(|node| async {
         let client = calls::channel(context, &node.address)?;

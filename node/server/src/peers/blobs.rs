@@ -16,6 +16,11 @@ use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::store::content::Hash;
 
+/// Ends the error of a node that lacks a document. Its status code is also that of a node that cannot be reached.
+pub(crate) const NOT_STORED: &str = "is not stored on this node; try another node";
+
+pub(crate) const NOT_REACHABLE: &str = "no reachable node has the document";
+
 /// Makes sure that the catalogue under `hash` is compiled here, from this node's disk or a peer's.
 pub async fn catalogue(resources: &Arc<Resources>, hash: &Hash) -> Result<(), String> {
     blob(resources, hash).await?;
@@ -38,10 +43,15 @@ pub async fn catalogues_of(resources: &Arc<Resources>, view: &View) {
 
 /// The document under `hash`, from this node's disk or else from a peer's, and then kept here.
 pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, String> {
+    blob_unless_lost(resources, hash).await?.ok_or_else(|| NOT_REACHABLE.to_owned())
+}
+
+/// The same, or `None` if every node has answered that it lacks the document.
+pub(crate) async fn blob_unless_lost(resources: &Arc<Resources>, hash: &Hash) -> Result<Option<Bytes>, String> {
     let (blobs, wanted) = (resources.blobs.clone(), *hash);
     let here = workers::run(resources.workers.as_ref(), move || blobs.get(&wanted)).await;
     match here.map_err(|error| error.to_string())? {
-        Ok(Some(bytes)) => return Ok(bytes),
+        Ok(Some(bytes)) => return Ok(Some(bytes)),
         Ok(None) => (),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             tracing::error!(%error, "a document is damaged on this node; fetching it from the other nodes");
@@ -49,18 +59,22 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
         Err(error) => return Err(error.to_string()),
     }
     let state = resources.meta.state();
-    for node in state.nodes().filter(|node| node.id != resources.node) {
+    let others = Vec::from_iter(state.nodes().filter(|node| node.id != resources.node));
+    let mut lacking = 0;
+    for node in &others {
         let Ok(stub) = resources.client.routes().stub(&node.address) else { continue };
         let call = stub.unary(documents::BLOB, BlobRequest { hash: Bytes::copy_from_slice(hash) });
-        let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { continue };
+        let reply = timeout(CALL_TIMEOUT, call).await;
+        lacking += usize::from(matches!(&reply, Ok(Err(status)) if status.message().ends_with(NOT_STORED)));
+        let Ok(Ok(reply)) = reply else { continue };
         let (blobs, wanted, bytes) = (resources.blobs.clone(), *hash, reply.json);
         let kept = bytes.clone();
         let put = workers::run(resources.workers.as_ref(), move || blobs.put(&wanted, kept)).await;
         if let Ok(Ok(())) = put {
-            return Ok(bytes);
+            return Ok(Some(bytes));
         }
     }
-    Err("no reachable node has the document".to_owned())
+    if lacking == others.len() { Ok(None) } else { Err(NOT_REACHABLE.to_owned()) }
 }
 
 /// Puts documents on this node's disk.

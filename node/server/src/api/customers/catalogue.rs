@@ -64,7 +64,7 @@ impl CatalogueReader<'_> {
         // A node that was away while it was staged gets it with its shards; until then another one has it.
         let json = json.ok_or_else(|| {
             let name = blake3::Hash::from_bytes(hash).to_hex();
-            ApiError::unavailable(format!("the document with hash {name} is not stored on this node; try another node"))
+            ApiError::unavailable(format!("the document with hash {name} {}", blobs::NOT_STORED))
         })?;
         Ok(BlobReply { json })
     }

@@ -1,6 +1,7 @@
 //! Applies subscription changes, grants and top-ups, each as one log entry.
 
 mod auto_top_up;
+mod creation;
 mod execution;
 pub mod proposal;
 mod purchases;

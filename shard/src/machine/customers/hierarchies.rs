@@ -130,7 +130,7 @@ impl State {
     }
 
     /// A first document names a catalogue that is in use by then, and its currency.
-    pub(super) fn check_catalogue(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
+    pub(in crate::machine) fn check_catalogue(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
         let name = &document.catalogue;
         check_not_pending(&self.pending, name, CycleId::LAST, self.stamp)?;
         let Some(versions) = self.catalogues.get(name) else {
@@ -149,7 +149,7 @@ impl State {
         refuse_problems(document.check_currency(currency).into_iter().collect())
     }
 
-    pub(super) fn create_hierarchy(
+    pub(in crate::machine) fn create_hierarchy(
         &mut self,
         document: &HierarchyDocument,
         bytes: &[u8],
@@ -300,7 +300,10 @@ impl State {
     }
 }
 
-pub(super) fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Result<D, Refusal> {
+pub(in crate::machine) fn read_document<D: serde::de::DeserializeOwned>(
+    bytes: &[u8],
+    max: usize,
+) -> Result<D, Refusal> {
     let refuse = |detail| Err(Refusal::new(Reason::InvalidDocument, detail));
     if bytes.len() > max {
         return refuse(format!("the document has {} bytes, but the limit is {max}; split the document", bytes.len()));
@@ -311,7 +314,7 @@ pub(super) fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: u
     }
 }
 
-pub(super) fn refuse_problems(problems: Vec<Problem>) -> Result<(), Refusal> {
+pub(in crate::machine) fn refuse_problems(problems: Vec<Problem>) -> Result<(), Refusal> {
     if problems.iter().any(Problem::is_error) { Err(refusal_of(&problems)) } else { Ok(()) }
 }
 

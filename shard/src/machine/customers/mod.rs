@@ -5,7 +5,6 @@ pub(super) mod catalogue_holds;
 pub mod catalogues;
 mod contract_history;
 mod corrected_contract;
-mod creation;
 pub mod enrolment;
 #[doc(hidden)]
 pub mod etags;

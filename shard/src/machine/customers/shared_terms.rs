@@ -42,9 +42,9 @@ impl RootRow {
 
     /// The facts that select the shared terms for one of the customer's contract versions.
     pub fn terms_basis(&self, own: Option<&ContractDocument>, residence: Residence) -> TermsBasis {
-        let overrides = own
-            .filter(|own| own.name.is_some())
-            .and_then(|own| overrides(&ContractDocument::from_json(&self.imported_contract()?.document).ok()?, own));
+        let overrides = own.filter(|contract| contract.name.is_some()).and_then(|contract| {
+            overrides(&ContractDocument::from_json(&self.imported_contract()?.document).ok()?, contract)
+        });
         TermsBasis { residence, overrides }
     }
 

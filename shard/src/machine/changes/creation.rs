@@ -1,10 +1,10 @@
 //! Creates a customer with one account from its hierarchy document, in one step.
 
-use super::hierarchies::{is_done, read_document, refuse_problems};
 use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
 use crate::base::refusal::{Reason, Refusal};
 use crate::machine::command::{DOCUMENT_BYTES_MAX, Done};
+use crate::machine::customers::hierarchies::{is_done, read_document, refuse_problems};
 use crate::machine::state::State;
 use crate::placement::slot_of;
 

@@ -61,3 +61,8 @@ fn one_call_signs_a_self_serve_customer_up() {
 fn everyday_changes_work_together() {
     run("test_self_serve");
 }
+
+#[test]
+fn usage_is_authorized_within_caps() {
+    run("test_authorizations");
+}

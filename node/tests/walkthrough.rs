@@ -186,3 +186,8 @@ fn a_meter_changes_and_counts_users() {
 fn a_customer_is_ended_and_erased() {
     check_page("docs/customers/leaving.md", Comparison::Lines);
 }
+
+#[test]
+fn prepaid_usage_is_authorized() {
+    check_page("docs/usage/authorize.md", Comparison::Lines);
+}

@@ -6,7 +6,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 24] = [
+const FILES: [&str; 25] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -31,6 +31,7 @@ const FILES: [&str; 24] = [
     "collection.proto",
     "migration.proto",
     "sellers.proto",
+    "authorizations.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -47,6 +48,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let grown = grown_requests::GROWN.map(|(name, _)| name);
     for name in grown {
         config.type_attribute(format!(".reckoner.v1.{name}V2"), "#[non_exhaustive]");
+    }
+    let unreleased = descriptors.file.iter().filter(|file| file.name() == "authorizations.proto");
+    for message in unreleased.flat_map(|file| &file.message_type) {
+        config.type_attribute(format!(".reckoner.v1.{}", message.name()), "#[non_exhaustive]");
     }
     // Batches and blobs pass through as they came: `Bytes` shares the receive buffer instead of copying it.
     config.bytes(["."]).service_generator(services::Services::new("crate::grpc", &grown)).compile_fds(descriptors)?;

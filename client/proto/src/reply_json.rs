@@ -49,6 +49,39 @@ as_json! {
     CurrencyRevenue: currency months;
     MonthRevenue: month revenue recurring services;
     ServiceRevenue: service revenue recurring;
+    AllowanceRow: kind id unit granted left subscription left_at_close;
+    CurrentPlan: subscription plan status seats account;
+    PayerCycleTotal: payer currency total;
+}
+
+impl Serialize for proto::AllowanceReply {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::AllowanceReply { cycle, allowances, position: _, plans, features, caps, holds, hold_count } = self;
+        let features: Value = serde_json::from_str(features).unwrap_or_else(|_| json!({}));
+        let reply = json!({
+            "cycle": cycle, "allowances": allowances, "plans": plans, "features": features, "caps": caps,
+            "holds": holds, "hold_count": hold_count,
+        });
+        reply.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::UsageHold {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::UsageHold { account, source, id, meter, quantity, expires_ns } = self;
+        let hold = json!({
+            "account": account, "source": source, "id": id, "meter": meter, "quantity": quantity,
+            "expires": instant(*expires_ns),
+        });
+        hold.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::CycleTotalsReply {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::CycleTotalsReply { cycle, totals, balances, position: _ } = self;
+        json!({ "cycle": cycle, "totals": totals, "balances": balances }).serialize(serializer)
+    }
 }
 
 impl Serialize for proto::Event {

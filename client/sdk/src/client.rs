@@ -4,6 +4,7 @@
 mod access;
 mod amendments;
 mod ask;
+mod authorizations;
 mod calls;
 mod catalogues;
 mod changes;
@@ -29,6 +30,7 @@ use reckoner_shard::placement::slot_of;
 use tokio::time::Instant;
 use tonic::{Request, Streaming};
 
+pub use self::authorizations::{Authorization, AuthorizationError, OnUnavailable};
 pub use self::catalogues::CatalogueTexts;
 pub use self::reports::ReportParts;
 use crate::directory::Directory;

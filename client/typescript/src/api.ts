@@ -601,11 +601,11 @@ export interface QueryUsageReply {
   additive: boolean;
 }
 
-/** The granted and remaining amounts of an allowance, free units, a credit or a prepayment. */
+/** The granted and remaining amounts of an allowance, free units, a credit, a prepayment or a cap. */
 export interface AllowanceRow {
-  /** The type of row: `allowance`, `free_units`, `credit` or `prepayment`. */
+  /** The type of row: `allowance`, `free_units`, `credit`, `prepayment`, `spend_cap` or `unfunded_cap`. */
   kind: string;
-  /** The ID of the plan allowance, price, free pool or contract clause. */
+  /** The ID of the plan allowance, price, free pool, contract clause or cap. */
   id: string;
   /** The unit of the amounts: the SKU's unit, or the catalogue's currency. */
   unit: string;
@@ -613,7 +613,7 @@ export interface AllowanceRow {
   granted: Decimal;
   /** Decimal amount that is left now. Absent for free units that are not a single pool per payer and month. */
   left?: Decimal;
-  /** The subscription that grants the allowance. Set only if `kind` is `allowance`. */
+  /** The subscription whose plan has the allowance or the cap. */
   subscription: string;
   /**
    * For a credit or a prepayment, the decimal amount that would be left if the cycle closed without further
@@ -622,12 +622,52 @@ export interface AllowanceRow {
   left_at_close?: string;
 }
 
-/** A customer's remaining allowances, free units, credits and prepayments. */
+/** The current plan of a subscription. */
+export interface CurrentPlan {
+  /** The ID of the subscription. */
+  subscription: string;
+  /** The name of the plan. */
+  plan: string;
+  /** `trial`, `active` or `paused`. */
+  status: string;
+  /** Decimal number of seats. */
+  seats: Decimal;
+  /** The subscribing account, or the payer of the subscribing group. */
+  account: string;
+}
+
+/** A quantity that an authorization has reserved for an event. */
+export interface UsageHold {
+  /** The account of the event. */
+  account: string;
+  /** The producer of the event. */
+  source: string;
+  /** The ID of the event. */
+  id: string;
+  /** The ID of the meter. */
+  meter: string;
+  /** Decimal quantity that the meter would count. */
+  quantity: Decimal;
+  /** When the hold expires. */
+  expires: Instant;
+}
+
+/** A customer's plans, features, balances, caps and holds. */
 export interface AllowanceReply {
   /** The billing cycle that was estimated. */
   cycle: string;
   /** Plan allowances first, then free units, then credits and prepayments in contract order. */
   allowances: Array<AllowanceRow>;
+  /** The subscriptions to plans that have started and not ended. */
+  plans: Array<CurrentPlan>;
+  /** An object with the value of each feature: `true`, `false` or a number. */
+  features: unknown;
+  /** The caps. `granted` is the limit. */
+  caps: Array<AllowanceRow>;
+  /** Up to 100 of the holds that authorizations have placed. */
+  holds: Array<UsageHold>;
+  /** The number of all the customer's holds. */
+  hold_count: number;
 }
 
 /** The names that will appear on a customer's next invoice. */
@@ -2077,7 +2117,7 @@ export interface EndpointsReply {
 export interface UsageWatch {
   /** The name of the alert rule. */
   name: string;
-  /** The type of rule: `limit`, `budget` or `burst`. */
+  /** The type of rule: `limit`, `budget`, `low_balance` or `burst`. */
   kind: string;
   /** The monitored meter. Set only for `limit` rules. */
   meter: string;
@@ -2337,6 +2377,58 @@ export interface ListAgreementsReply {
   agreements: Array<Agreement>;
 }
 
+/** The result of releasing a hold. */
+export interface ReleaseAuthorizationReply {
+  /** False if there was no such hold, or it was already settled, released or expired. */
+  released: boolean;
+}
+
+/** One payer's total for a billing cycle. */
+export interface PayerCycleTotal {
+  /** The ID of the payer. */
+  payer: string;
+  /** The currency of the payer's bills. */
+  currency: string;
+  /**
+   * Decimal sum of the estimate and the cycle's earlier bills, with tax. It excludes credit notes and one-off
+   * invoices.
+   */
+  total: Decimal;
+}
+
+/** The totals and balances of an open billing cycle. */
+export interface CycleTotalsReply {
+  /** The billing cycle. */
+  cycle: string;
+  /** The total of each payer that has a bill. */
+  totals: Array<PayerCycleTotal>;
+  /** The credits and prepayments, rounded to the decimals of a bill. */
+  balances: Array<AllowanceRow>;
+}
+
+/** The decision on an authorization. */
+export interface AuthorizeReply {
+  /** Whether the usage is allowed. */
+  allowed: boolean;
+  /** The reason for a denial: `cap`, `feature`, `unpriced`, `dunning` or `ended`. */
+  reason?: string;
+  /** The ID of the cap that the usage would exceed. */
+  cap?: string;
+  /** An explanation of the denial. */
+  detail?: string;
+  /** When the holds expire. Absent if nothing is held. */
+  expires?: Instant;
+  /** Whether all events were already held or counted. */
+  duplicate: boolean;
+  /** False if less usage can cost more under the customer's prices, so that a cap can still be exceeded. */
+  guaranteed: boolean;
+  /**
+   * The credits, prepayments, allowances and caps that would be left if all holds were used and the cycle closed.
+   * Empty unless the token may read balances.
+   */
+  left: Array<AllowanceRow>;
+}
+
 /** Every call of /v1 that has one JSON response. */
 export class Api {
   readonly #call: Call;
@@ -2348,6 +2440,18 @@ export class Api {
   /** Downloads a bill as a file of the media type `accept`. */
   async billsPrint(customer: string, number: string, format: string, accept: string): Promise<Uint8Array> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/bills/${number}/print`, query: { format }, accept });
+  }
+
+  /** Releases the hold of an event that will not be reported. Idempotent. Roles: producer. */
+  async authorizationsRelease(options: {
+    /** The account, which is the event's `subject`. */
+    account: string;
+    /** The producer, which is the event's `source`. */
+    source: string;
+    /** The ID of the event. */
+    id: string;
+  }): Promise<ReleaseAuthorizationReply> {
+    return this.#call({ verb: "DELETE", path: path`/v1/authorizations`, query: options });
   }
 
   /**
@@ -2732,8 +2836,9 @@ export class Api {
   }
 
   /**
-   * Returns a customer's remaining allowances, free units, credits and prepayments. The amounts are based on the
-   * estimate for a billing cycle. Roles: reader, billing, auditor, customer.
+   * Returns a customer's current plans and features, and its remaining allowances, free units, credits,
+   * prepayments and caps. The amounts are based on the estimate for a billing cycle, with held usage counted as
+   * used. Roles: reader, billing, auditor, customer.
    */
   async billsAllowance(customer: string | number, options: {
     /** The SKU whose free units to return. If empty, returns all plan allowances, credits and prepayments. */
@@ -2742,7 +2847,10 @@ export class Api {
     payer?: string;
     /** The billing cycle, such as `2024-09`. Defaults to the current cycle. */
     cycle?: string;
-    /** Returns only the plan allowances that this account can use. Defaults to the allowances of all accounts. */
+    /**
+     * Returns only the plans, features, allowances, caps and holds of this account. Defaults to those of all
+     * accounts.
+     */
     account?: string;
   } = {}): Promise<AllowanceReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/allowance`, query: options });
@@ -3891,14 +3999,15 @@ export class Api {
     /**
      * The type of rule. `limit` alerts when a meter's total for the billing cycle reaches `amount`. `budget` alerts
      * when the cycle's estimate reaches 50, 80 and 100 percent of `amount`. `burst` alerts when one hour costs far
-     * more than usual.
+     * more than usual. `low_balance` alerts each time the credits and prepayments that are left fall below
+     * `amount`.
      */
     kind: string;
     /** The meter to monitor. Applies only to `limit` rules. */
     meter?: string;
     /**
-     * Decimal threshold. For `limit`, a usage quantity. For `budget`, an amount of money. For `burst`, the smallest
-     * cost increase that raises an alert, which defaults to 10.
+     * Decimal threshold. For `limit`, a usage quantity. For `budget` and `low_balance`, an amount of money. For
+     * `burst`, the smallest cost increase that raises an alert, which defaults to 10.
      */
     amount?: Quantity;
   }): Promise<WatchesReply> {
@@ -4061,5 +4170,16 @@ export class Api {
     at?: Instant | Date;
   } = {}): Promise<ListAgreementsReply> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/agreements`, query: options });
+  }
+
+  /**
+   * Returns the totals and balances of an open billing cycle, without bill lines and without holds. For a
+   * customer with many accounts this is much faster than an estimate. Roles: reader, billing, auditor, customer.
+   */
+  async authorizationsTotals(customer: string | number, options: {
+    /** The billing cycle, such as `2024-09`. Defaults to the current cycle. */
+    cycle?: string;
+  } = {}): Promise<CycleTotalsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/totals`, query: options });
   }
 }

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 
 import { Api, type Hierarchy } from "./api.js";
+import { authorize, workUnder, type AuthorizeOptions, type Authorization } from "./authorization.js";
 import { Customer } from "./customer.js";
 import { Unavailable } from "./errors.js";
 import { Log, type Logger } from "./log.js";
@@ -98,6 +99,16 @@ export class Reckoner {
     const entry = entryOf(this.#producer, ...record);
     await this.#ownQueue().addOrWait(entry);
     return entry.id;
+  }
+
+  /** Holds the usage, runs the work and reports `hold.usage`. Throws `Denied`, and releases if the work throws. */
+  authorize<Result>(options: AuthorizeOptions, work: (hold: Authorization) => Result): Promise<Awaited<Result>>;
+  /** Holds the usage or throws `Denied`. The caller settles or releases the hold. */
+  authorize(options: AuthorizeOptions): Promise<Authorization>;
+  async authorize(options: AuthorizeOptions, work?: (hold: Authorization) => unknown): Promise<unknown> {
+    const connection = { transport: this.#settings.transport, producer: this.#producer, logger: this.#logger };
+    const hold = await authorize({ ...connection, queue: (...record) => this.recordOrWait(...record) }, options);
+    return work ? workUnder(hold, work) : hold;
   }
 
   /** Waits until all queued records are acknowledged. Throws after `timeoutMs`; the records stay queued. */

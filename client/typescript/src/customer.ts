@@ -2,6 +2,7 @@
 
 import type {
   AddAccountReply,
+  AllowanceReply,
   AllowanceRow,
   Api,
   Bill,
@@ -177,6 +178,11 @@ export class Customer {
   /** Returns this month's remaining free units of a SKU, and the remaining credits and prepayments. */
   async allowance(sku?: string): Promise<AllowanceRow[]> {
     return (await this.#api.billsAllowance(this.id, { sku })).allowances;
+  }
+
+  /** Returns the current plans, features, balances, caps and holds, of one account or of all. */
+  entitlements(account?: string): Promise<AllowanceReply> {
+    return this.#api.billsAllowance(this.id, { account });
   }
 
   /** Returns the usage of a meter. */

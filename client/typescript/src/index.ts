@@ -1,6 +1,7 @@
 // Send usage to Reckoner, and read estimates and bills.
 
 export type * from "./api.js";
+export { Denied, type AuthorizeOptions, type Authorization } from "./authorization.js";
 export { Reckoner, type NewCustomer, type Settings, type SignupOptions } from "./client.js";
 export { Customer, Estimate, type ProfileChanges, type SubscriptionOptions } from "./customer.js";
 export { BufferFull, InvalidWebhook, ReckonerError, Unavailable } from "./errors.js";

@@ -96,11 +96,12 @@ export class Transport {
     return reply;
   }
 
-  /** Retries for up to `patienceMs`, and returns the response's JSON or file. */
-  async call(request: HttpRequest, patienceMs: number): Promise<unknown> {
+  /** Retries for up to `patienceMs`, and returns the response's JSON or file. A deadline also ends a running try. */
+  async call(request: HttpRequest, patienceMs: number, isDeadline = false): Promise<unknown> {
     const deadline = performance.now() + patienceMs;
     for (let tries = 0; ; tries++) {
-      const { status, json, file, retryAfter } = await this.once(request);
+      const timeoutMs = isDeadline ? Math.max(Math.ceil(deadline - performance.now()), PAUSE_MIN_MS) : request.timeoutMs;
+      const { status, json, file, retryAfter } = await this.once({ ...request, timeoutMs });
       // A 422 without a reason has a result for each row.
       if (status < 300 || (status === 422 && !("reason" in json))) return file ?? json;
       const pause = pauseMs(tries, retryAfter);

@@ -505,13 +505,15 @@ fn share(
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,
     };
-    let (shards, routes, grouping, customer_locks, job_queue) = Default::default();
+    let (shards, routes, grouping, authorizations, rounds, customer_locks, job_queue) = Default::default();
     Ok((
         Arc::new(Context {
             resources: Arc::new(resources),
             shards,
             routes,
             grouping,
+            authorizations,
+            rounds,
             customer_locks,
             job_queue,
             services: Default::default(),

@@ -5,6 +5,7 @@
 mod check;
 mod example;
 mod payments;
+mod race;
 mod screen;
 mod stay;
 mod story;

@@ -15,6 +15,7 @@ use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto;
 use reckoner_sdk::source::finding::Source;
+use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_server::store::bills::BillStore as _;
 use reckoner_shard::base::id::{AccountId, ProducerId, ShardId};
@@ -24,10 +25,11 @@ use reckoner_shard::billing::codec;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
+use tokio::sync::Notify;
 
-use super::check;
 use super::example::{Example, FOCUS, FOCUS_EXPECTED, TOKENS};
 use super::screen::Screen;
+use super::{check, race};
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;
@@ -55,6 +57,7 @@ pub async fn run() -> Result<bool> {
     screen
         .say("The source file's one credit row is omitted: in Reckoner, credits come from contracts, not from usage.");
     tell(&mut screen, &mut cluster, &client, folder.path(), &TOKENS, false).await?;
+    race_for_credit(&mut screen, &mut cluster, &client).await?;
 
     screen.step("Stop");
     cluster.stop().await;
@@ -189,17 +192,41 @@ async fn tell(
     Ok(())
 }
 
+async fn race_for_credit(screen: &mut Screen, cluster: &mut LocalCluster, client: &Client) -> Result<()> {
+    screen
+        .step(&format!("Let {} callers race for a prepayment of 18.00 USD, asking for 10 images each", race::CALLERS));
+    screen.say("100 images are free, the next 100 cost 0.10 and further ones 0.05, less a discount of 10 %");
+    let (now, first_served) = (SystemClock.now(), Notify::new());
+    apply_texts(screen, client, "prepaid", &[("terms.yaml", &race::documents(now))]).await?;
+    let shard = client.shard_of(slot_of(race::CUSTOMER)).await?;
+    let crash = async {
+        first_served.notified().await;
+        kill_leader(screen, cluster, shard).await
+    };
+    let (_, served) = tokio::try_join!(crash, race::run(client, now, &first_served))?;
+    race::check(screen, client, now, served).await
+}
+
 async fn apply(screen: &Screen, client: &Client, example: &Example) -> Result<Vec<SourceDocument>> {
     screen.step(&format!("Apply the prices and accounts for {}", example.title));
     screen.say(example.source);
+    apply_texts(screen, client, example.name, example.documents).await
+}
+
+async fn apply_texts(
+    screen: &Screen,
+    client: &Client,
+    example: &str,
+    texts: &[(&str, &str)],
+) -> Result<Vec<SourceDocument>> {
     let mut placed = Vec::new();
-    for (name, text) in example.documents {
-        let source = Arc::new(Source { name: format!("{}/{name}", example.name), text: (*text).to_owned() });
+    for (name, text) in texts {
+        let source = Arc::new(Source { name: format!("{example}/{name}"), text: (*text).to_owned() });
         let (documents, findings) = read_source(&source);
         ensure!(findings.iter().all(|finding| !finding.is_error()), "{name} is invalid: {findings:?}");
         placed.extend(documents);
     }
-    let job = format!("demo-{}", example.name);
+    let job = format!("demo-{example}");
     let documents = placed.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
     client.apply(&job, documents).await?;
     let reply = client.job(&job, PATIENCE).await?;
@@ -233,7 +260,7 @@ async fn kill_leader(screen: &Screen, cluster: &mut LocalCluster, shard: ShardId
     screen.event(&format!("killed node {leader}, the leader of shard {shard}, while records were in flight"));
     let next = cluster.wait_leader(shard, PATIENCE).await.context("no new leader was elected")?;
     screen.event(&format!(
-        "node {next} became the leader after {} ms; the push continues",
+        "node {next} became the leader after {} ms; the clients continue",
         started.elapsed().as_millis()
     ));
     Ok(leader)

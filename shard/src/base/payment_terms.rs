@@ -95,6 +95,10 @@ pub struct CollectionStep {
     /// `payers set --step`.
     #[serde(default)]
     pub by_hand: bool,
+    /// If true, authorizations are denied for the payer's accounts at this level and all later ones. Reported usage is
+    /// still counted. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deny: bool,
 }
 
 /// How unapplied cash is handled.

@@ -36,12 +36,35 @@ pub type GrantsLeft = Vec<(Grant, Quantity)>;
 
 /// The same, and what is left of allowances.
 pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsLeft), FoldError> {
-    let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
-    let (expanded, plans) = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle)).unzip();
-    let plans = plans.unwrap_or_default();
-    let terms = (expanded.as_ref().or(contract), &plans);
-    let (bodies, left) = fold_under((input, CounterOrder::Any), terms, &mut FoldMemory::default())?;
-    Ok((bodies, plans.grants.into_iter().zip(left).collect()))
+    let terms = ExpandedTerms::of(input);
+    let (bodies, left) = terms.fold(input, &mut FoldMemory::default())?;
+    Ok((bodies, terms.plans.grants.into_iter().zip(left).collect()))
+}
+
+/// A contract with its plans expanded, for several folds of one cycle.
+pub(crate) struct ExpandedTerms<'a> {
+    in_force: Option<&'a Contract>,
+    /// `None` for a contract without plans.
+    pub expanded: Option<Contract>,
+    pub plans: PlanTerms,
+}
+
+impl<'a> ExpandedTerms<'a> {
+    pub fn of(input: &FoldInput<'a>) -> Self {
+        let FoldInput { catalogue, hierarchy, cycle, .. } = *input;
+        let in_force = input.contract.filter(|contract| contract.is_in_force(cycle));
+        let (expanded, plans) = in_force.and_then(|contract| expand(contract, catalogue, hierarchy, cycle)).unzip();
+        ExpandedTerms { in_force, expanded, plans: plans.unwrap_or_default() }
+    }
+
+    /// The bills, and the units that are left of each grant.
+    pub fn fold(
+        &self,
+        input: &FoldInput<'_>,
+        memory: &mut FoldMemory,
+    ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
+        fold_under((input, CounterOrder::Any), (self.expanded.as_ref().or(self.in_force), &self.plans), memory)
+    }
 }
 
 /// Folds under a contract that is in force and has its plans expanded.

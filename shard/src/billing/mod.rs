@@ -34,6 +34,8 @@ pub mod fold;
 pub mod input;
 pub mod pro_forma;
 pub mod sales;
+#[doc(hidden)]
+pub mod standing;
 
 #[cfg(test)]
 pub(crate) mod case;

@@ -239,6 +239,7 @@ impl<'a> Compiler<'a> {
             stages: document.stages.clone(),
             credit_order,
             invoiced,
+            entitlements: self.entitlements(&clauses),
             clauses,
             subscriptions: self.subscriptions().into_iter().collect::<Option<_>>()?,
             agreements,

@@ -16,6 +16,7 @@ use super::grants::GrantsDocument;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::party::BillToDocument;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
+use crate::pricing::entitlements::document::{CapDocument, Features};
 use crate::pricing::order::Stage;
 
 /// Stands for the customer: as the contract's `customer`, as the `account` of each subscription, and as a clause's
@@ -90,6 +91,12 @@ pub struct ContractDocument {
     /// The credits, coupons and top-ups that calls have added. Leave this out to keep them all.
     #[serde(default, skip_serializing_if = "GrantsDocument::is_empty")]
     pub grants: GrantsDocument,
+    /// The customer's features, by name. Each replaces the same feature of a plan or a shared contract.
+    #[serde(default, skip_serializing_if = "Features::is_empty")]
+    pub features: Features,
+    /// The limits that authorizations enforce. Each replaces a plan's or shared contract's cap with the same id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caps: Vec<CapDocument>,
 }
 
 /// Settings for the pro forma bill of one billing group. A pro forma bill shows what the group would pay as a separate
@@ -399,6 +406,8 @@ impl ContractDocument {
             bill_to,
             agreements: Vec::new(),
             grants: GrantsDocument::default(),
+            features: Features::new(),
+            caps: Vec::new(),
         }
     }
 

@@ -4,6 +4,7 @@
 mod accounts;
 pub mod agreement;
 pub mod balance;
+mod caps;
 pub mod commitment;
 pub mod compile;
 pub mod compile_charges;

@@ -100,6 +100,7 @@ impl Compiler<'_> {
                 stages: Some(STAGES.to_vec()),
                 credit_order: Vec::new(),
                 invoiced: Default::default(),
+                entitlements: None,
                 clauses,
                 subscriptions: Vec::new(),
                 agreements: super::agreement::Agreements::of(&self.document.agreements),

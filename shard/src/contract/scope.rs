@@ -145,6 +145,10 @@ impl Scope {
         one_of(&self.payer, payer)
     }
 
+    pub(crate) fn accounts(&self) -> &[Pattern] {
+        &self.account
+    }
+
     /// True where it names a service.
     pub fn names_service(&self) -> bool {
         !self.service.is_empty()

@@ -29,6 +29,7 @@ use crate::base::id::{AccountId, ClauseId, GroupName};
 use crate::base::money::Money;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::pricing::active::Span;
+use crate::pricing::entitlements::cap::Entitlements;
 use crate::pricing::order::{Stage, bits_of};
 
 /// One version of a hierarchy's terms.
@@ -51,6 +52,8 @@ pub struct Contract {
     /// In file order.
     pub subscriptions: Vec<Subscription>,
     pub agreements: Agreements,
+    #[doc(hidden)]
+    pub entitlements: Option<Arc<Entitlements>>,
     pub invoiced: super::invoiced::GrantHistory,
     /// Billing groups with bills of their own beside the real ones, in file order.
     pub pro_forma: Vec<ProForma>,

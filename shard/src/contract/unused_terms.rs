@@ -39,7 +39,7 @@ impl Compiler<'_> {
         documents.iter().enumerate().map(compile).collect()
     }
 
-    fn scope_of(&mut self, whose: Arguments<'_>, document: &ScopeDocument, path: &DocumentPath) -> Scope {
+    pub(super) fn scope_of(&mut self, whose: Arguments<'_>, document: &ScopeDocument, path: &DocumentPath) -> Scope {
         // Most scopes are empty, and have no names to compile or look up.
         let (has_names, mut scope) = (*document != ScopeDocument::default(), Scope::default());
         if has_names {

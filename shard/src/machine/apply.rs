@@ -109,6 +109,7 @@ impl State {
                 effects.push(Effect::ProducerFenced);
                 Ok(self.fence_producer(producer, *epoch))
             }
+            Command::ChangeHolds(change) => self.change_holds(change, effects),
 
             // Documents say who is billed and at what prices.
             Command::CreateCustomer { document, job } => self.create_customer(document, job, generation),
@@ -275,6 +276,7 @@ pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
             vec![root.clone()]
         }
         Command::ChangeCustomer(change) => vec![change.root.clone()],
+        Command::ChangeHolds(change) => vec![change.root.clone()],
         Command::Audited { command, .. } => roots_of_command(command),
         Command::Offboard(request) => vec![request.root.clone()],
         Command::TakeOver(request) => request.root().cloned().into_iter().collect(),

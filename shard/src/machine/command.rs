@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::authorization::change::HoldChange;
 use super::numbering::register::Reservations;
 use super::offboarding::request::OffboardingRequest;
 use super::takeover::request::Takeover;
@@ -135,6 +136,9 @@ pub enum Command {
     /// Creates a customer from a hierarchy without other accounts, together with its directory entry. `job` identifies
     /// a repetition. From machine version 3 on.
     CreateCustomer { document: Vec<u8>, job: String },
+    /// Stores or releases the holds of authorized usage. From machine version 3 on.
+    #[doc(hidden)]
+    ChangeHolds(Box<HoldChange>),
 }
 
 impl Command {
@@ -422,6 +426,9 @@ pub enum Done {
     /// A top-up was added to this prepayment.
     #[doc(hidden)]
     ToppedUp(Box<GrantSummary>),
+    /// A round of authorizations is stored. Lists the records that could not be counted, by position.
+    #[doc(hidden)]
+    Authorized(Vec<(u32, Refusal)>),
 }
 
 /// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and

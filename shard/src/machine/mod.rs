@@ -23,6 +23,8 @@ pub use receivables::{books_query, open_items, sellers};
 
 pub mod admissible;
 pub mod apply;
+#[doc(hidden)]
+pub mod authorization;
 pub mod command;
 pub mod digest;
 pub mod halted;

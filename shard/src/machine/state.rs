@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use super::authorization::holds::{HoldTable, UnheldRecords};
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
 use super::customers::profile_table::ProfileTable;
@@ -107,6 +108,8 @@ pub struct SlotData {
     /// What was counted, so that it counts once.
     pub deduplication: Deduplication,
     pub(super) last_totals: LastTotals,
+    /// `None` until usage is authorized.
+    pub(super) holds: Option<Arc<HoldTable>>,
     pub homes: SortedMap<ProducerId, Home>,
     /// Without plain customers, who are their own roots: see [`SlotData::memberships`].
     pub(super) directory: Directory,
@@ -149,6 +152,7 @@ impl SlotData {
             counters: Counters::default(),
             deduplication: Deduplication::default(),
             last_totals: LastTotals::default(),
+            holds: None,
             homes: SortedMap::default(),
             directory: Directory::default(),
             transfers: None,
@@ -213,6 +217,7 @@ impl SlotData {
             counters,
             deduplication,
             last_totals: self.last_totals.clone(),
+            holds: self.holds.clone(),
             homes: self.homes.clone(),
             directory: self.directory.clone(),
             transfers: self.transfers.clone(),
@@ -391,6 +396,8 @@ pub struct State {
     pub(super) profiles: Profiles,
     /// Not part of the state proper.
     pub(super) packing: PackingQueue,
+    /// For the metrics. Not part of the state proper.
+    pub(super) unheld: UnheldRecords,
     /// While a command is applied: the plain customer that it made an exception of, as it was, with its number.
     pub(super) promoted: Option<(u32, PlainRoot)>,
     /// By slot number; absent until first written.
@@ -423,6 +430,7 @@ impl State {
             due_from: (0, 0),
             profiles: Profiles::default(),
             packing: PackingQueue::default(),
+            unheld: UnheldRecords::default(),
             promoted: None,
             slots: (0..SLOTS).map(|_| None).collect(),
         }

@@ -14,6 +14,7 @@ use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use super::document_plan::{Audience, DiscountBase, PlanAnchor};
 use super::document_pool::{Attribution, PoolPeriod};
 use super::document_record::{EachRecord, SIZE};
+use super::entitlements::cap::Entitlements;
 use super::fingerprint::Fingerprint;
 use super::hours::WeekHours;
 use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
@@ -163,6 +164,8 @@ pub struct Plan {
     /// From a SKU that the catalogue declares to its form with the plan's price.
     pub skus: BTreeMap<SkuIndex, SkuIndex>,
     pub discounts: Vec<Discount>,
+    #[doc(hidden)]
+    pub entitlements: Option<Arc<Entitlements>>,
     /// The services of a seller's plan. Empty for a plan of the operator.
     pub services: Vec<Arc<str>>,
     /// The plan with the prices and allowances of its trial, if those differ.

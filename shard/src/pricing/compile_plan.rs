@@ -2,6 +2,7 @@
 //! so the checks of `cross.rs` hold for it and every clause that names the SKU finds it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::catalogue::{Allowance, Discount, DiscountSize, Plan, PlanFee, Price, PriceIndex, Sku, SkuIndex};
 use super::compile::{Compiler, Lists, PAIR_STEPS};
@@ -10,6 +11,7 @@ use super::document_fee::{FeeDocument, FeePeriod, Prorate};
 use super::document_plan::{AllowanceDocument, DiscountDocument, PlanDocument};
 use super::document_pool::PoolPeriod;
 use super::document_price::PriceDocument;
+use super::entitlements::cap::Entitlements;
 use super::limits::{CAP_MAX, FEE_QUANTITY_MAX, PLAN_DAYS_MAX, PLAN_PARTS_MAX, PLAN_PERIODS_MAX, PLANS_MAX};
 use super::order::Stage;
 use super::selector::Pattern;
@@ -217,6 +219,7 @@ impl Compiler<'_> {
             months: plan.months,
             fees,
             allowances,
+            entitlements: self.entitlements(plan, &skus, path, lists),
             skus,
             discounts,
             services: Vec::new(),
@@ -224,6 +227,36 @@ impl Compiler<'_> {
             free_price: None,
             hash: *blake3::hash(&plan.canonical()).as_bytes(),
         })
+    }
+
+    fn entitlements(
+        &mut self,
+        plan: &PlanDocument,
+        forms: &PlanSkus,
+        path: &DocumentPath,
+        lists: &Lists<'_>,
+    ) -> Option<Arc<Entitlements>> {
+        let entitlements = Entitlements::compile(&plan.features, &plan.caps, (path, self.work), &mut self.problems)?;
+        if self.work.trusts() || self.problems.has_errors() {
+            return Some(entitlements);
+        }
+        for (index, (cap, written)) in entitlements.caps.iter().zip(&plan.caps).enumerate() {
+            let (path, help) = (path.key("caps").index(index), "name SKUs of the catalogue");
+            self.matching_skus(
+                &written.scope.sku.0,
+                (&format!("cap {}", cap.id), help),
+                &path.key("scope").key("sku"),
+                lists,
+            );
+            let listed = (0..self.document.skus.len() as u32).map(SkuIndex);
+            let skus = listed.map(|sku| &lists.skus[forms.get(&sku).unwrap_or(&sku).0 as usize]);
+            cap.check_prices(
+                skus.map(|sku| (sku, &lists.prices[sku.price.0 as usize])),
+                (&path, self.work),
+                &mut self.problems,
+            );
+        }
+        Some(entitlements)
     }
 
     fn plan_fee(

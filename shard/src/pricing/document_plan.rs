@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document_fee::{FeeDocument, FeePeriod, Prorate, is_default};
 use super::document_price::PriceDocument;
+use super::entitlements::document::{CapDocument, Features};
 use crate::base::id::CatalogueName;
 use crate::base::time::Timestamp;
 
@@ -67,6 +68,12 @@ pub struct PlanDocument {
     /// The discounts that subscribers get on the plan's fees or on their usage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub discounts: Vec<DiscountDocument>,
+    /// The features that subscribers have, by name. If an account has several plans, the highest value applies.
+    #[serde(default, skip_serializing_if = "Features::is_empty")]
+    pub features: Features,
+    /// The limits that authorizations enforce on each subscriber's usage charges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caps: Vec<CapDocument>,
 }
 
 /// The terms for usage during a plan's trial. For the SKUs that they cover, they replace the plan's allowances. A `sum`

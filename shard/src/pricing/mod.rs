@@ -25,6 +25,7 @@ pub mod document_plan;
 pub mod document_pool;
 pub mod document_price;
 pub mod document_record;
+pub mod entitlements;
 pub mod fee;
 mod fingerprint;
 pub mod hours;

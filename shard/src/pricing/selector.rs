@@ -74,6 +74,11 @@ impl fmt::Display for Pattern {
 /// The first piece is a prefix, the last a suffix, and those between follow each other: taking each at its earliest
 /// place never loses a match.
 fn glob_matches(pattern: &str, name: &str) -> bool {
+    // Most names differ at one end, which needs no search for the stars.
+    let differ = |wanted: Option<u8>, found| wanted != Some(b'*') && wanted != found;
+    if differ(pattern.bytes().next(), name.bytes().next()) || differ(pattern.bytes().last(), name.bytes().last()) {
+        return false;
+    }
     let (first, rest) = pattern.split_once('*').expect("a glob holds a star");
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
     let Some(inner) = name.strip_prefix(first).and_then(|name| name.strip_suffix(last)) else { return false };

@@ -8,3 +8,4 @@ mod papers;
 mod plain_writer;
 mod plan_years;
 mod reversals;
+mod totals;

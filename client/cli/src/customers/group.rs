@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use reckoner_sdk::error::Error;
 
-use super::{accounts_import, accounts_move, grants, offboarding, profiles};
+use super::{accounts_import, accounts_move, allowance, grants, offboarding, profiles};
 use crate::output::Out;
 use crate::{Exit, Globals};
 
@@ -14,6 +14,8 @@ pub enum CustomersCommand {
     Profile(Box<profiles::ProfileCommand>),
     #[command(flatten)]
     Grant(grants::GrantCommand),
+    #[command(flatten)]
+    Allowance(allowance::AllowanceCommand),
     #[command(flatten)]
     Offboarding(offboarding::OffboardingCommand),
     /// Create customers in bulk from a CSV or JSON Lines file
@@ -27,6 +29,7 @@ pub async fn run(command: CustomersCommand, globals: &Globals, out: &Out) -> Res
     match command {
         CustomersCommand::Profile(command) => profiles::run(*command, globals, out).await,
         CustomersCommand::Grant(command) => grants::run(command, globals, out).await,
+        CustomersCommand::Allowance(command) => allowance::run(command, globals, out).await,
         CustomersCommand::Offboarding(command) => offboarding::run(command, globals, out).await,
         CustomersCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
         CustomersCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,

@@ -4,6 +4,7 @@ pub mod accounts;
 mod accounts_add;
 pub(super) mod accounts_import;
 mod accounts_move;
+mod allowance;
 pub mod catalogue;
 pub(super) mod counterparts;
 pub mod diff;

@@ -12,6 +12,7 @@ from ._api import (
     SubscriptionPhase,
     SubscriptionReply,
 )
+from .authorization import Authorization, Denied
 from .client import AsyncReckoner, Reckoner
 from .customer import Customer, Estimate
 from .errors import BufferFull, ReckonerError, Refusal, Unavailable
@@ -19,11 +20,13 @@ from .errors import BufferFull, ReckonerError, Refusal, Unavailable
 __all__ = [
     "AddAccountReply",
     "AsyncReckoner",
+    "Authorization",
     "Bill",
     "BillSummary",
     "BufferFull",
     "Customer",
     "CustomerProfile",
+    "Denied",
     "EndCustomerReply",
     "Estimate",
     "GrantReply",

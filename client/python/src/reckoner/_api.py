@@ -410,7 +410,7 @@ class QueryUsageReply:
 
 @dataclass(frozen=True, kw_only=True)
 class AllowanceRow:
-    """The granted and remaining amounts of an allowance, free units, a credit or a prepayment."""
+    """The granted and remaining amounts of an allowance, free units, a credit, a prepayment or a cap."""
 
     kind: str
     id: str
@@ -422,11 +422,39 @@ class AllowanceRow:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CurrentPlan:
+    """The current plan of a subscription."""
+
+    subscription: str
+    plan: str
+    status: str
+    seats: Decimal
+    account: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class UsageHold:
+    """A quantity that an authorization has reserved for an event."""
+
+    account: str
+    source: str
+    id: str
+    meter: str
+    quantity: Decimal
+    expires: datetime
+
+
+@dataclass(frozen=True, kw_only=True)
 class AllowanceReply:
-    """A customer's remaining allowances, free units, credits and prepayments."""
+    """A customer's plans, features, balances, caps and holds."""
 
     cycle: str
     allowances: list[AllowanceRow]
+    plans: list[CurrentPlan] | None = None
+    features: Any | None = None
+    caps: list[AllowanceRow] | None = None
+    holds: list[UsageHold] | None = None
+    hold_count: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1595,11 +1623,54 @@ class ListAgreementsReply:
     agreements: list[Agreement]
 
 
+@dataclass(frozen=True, kw_only=True)
+class ReleaseAuthorizationReply:
+    """The result of releasing a hold."""
+
+    released: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class PayerCycleTotal:
+    """One payer's total for a billing cycle."""
+
+    payer: str
+    currency: str
+    total: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class CycleTotalsReply:
+    """The totals and balances of an open billing cycle."""
+
+    cycle: str
+    totals: list[PayerCycleTotal]
+    balances: list[AllowanceRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class AuthorizeReply:
+    """The decision on an authorization."""
+
+    allowed: bool
+    reason: str | None = None
+    cap: str | None = None
+    detail: str | None = None
+    expires: datetime | None = None
+    duplicate: bool
+    guaranteed: bool
+    left: list[AllowanceRow]
+
+
 class Api:
     """Every call of /v1 that has one answer."""
 
     def __init__(self, call):
         self._call = call
+
+    def authorizations_release(self, *, account: str | None = None, source: str | None = None, id: str | None = None) -> ReleaseAuthorizationReply:
+        """Releases the hold of an event that will not be reported. Idempotent. Roles: producer."""
+        return decode(ReleaseAuthorizationReply, self._call("DELETE", "/v1/authorizations", {}, {"account": account, "source": source, "id": id}))
 
     def usage_open_producer(self, producer: str | int, *, epoch: int | None = None, file: dict | None = None) -> OpenProducerReply:
         """Opens a new epoch for a producer that uses sequence numbers. This fences off older writers with the same
@@ -1707,8 +1778,9 @@ class Api:
         return decode(QueryUsageReply, self._call("GET", "/v1/customers/{customer}/usage", {"customer": customer}, {"meter": meter, "from": from_, "to": to, "window": window, "zone": zone, "group_by": group_by, "account": account, "payer": payer, "group": group, "operation": operation, "region": region, "attribute": attribute}))
 
     def bills_allowance(self, customer: str | int, *, sku: str | None = None, payer: str | None = None, cycle: str | None = None, account: str | None = None) -> AllowanceReply:
-        """Returns a customer's remaining allowances, free units, credits and prepayments. The amounts are based on the
-        estimate for a billing cycle. Roles: reader, billing, auditor, customer."""
+        """Returns a customer's current plans and features, and its remaining allowances, free units, credits,
+        prepayments and caps. The amounts are based on the estimate for a billing cycle, with held usage counted as
+        used. Roles: reader, billing, auditor, customer."""
         return decode(AllowanceReply, self._call("GET", "/v1/customers/{customer}/allowance", {"customer": customer}, {"sku": sku, "payer": payer, "cycle": cycle, "account": account}))
 
     def bills_parties(self, customer: str | int) -> PartiesReply:
@@ -2167,3 +2239,8 @@ class Api:
     def sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None) -> ListAgreementsReply:
         """Lists the services of sellers that a buyer has agreed to be charged for. Roles: reader, billing, auditor."""
         return decode(ListAgreementsReply, self._call("GET", "/v1/customers/{customer}/agreements", {"customer": customer}, {"at": at}))
+
+    def authorizations_totals(self, customer: str | int, *, cycle: str | None = None) -> CycleTotalsReply:
+        """Returns the totals and balances of an open billing cycle, without bill lines and without holds. For a
+        customer with many accounts this is much faster than an estimate. Roles: reader, billing, auditor, customer."""
+        return decode(CycleTotalsReply, self._call("GET", "/v1/customers/{customer}/totals", {"customer": customer}, {"cycle": cycle}))

@@ -15,6 +15,7 @@ from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
 from ._api import Api, Hierarchy
+from .authorization import Authorization, Connection, PendingAuthorization, authorize
 from .buffer import Buffer, log, warn_rarely
 from .customer import Customer, Day, Number, day_of, decimal_of, lines_of, profile_of
 from .customer import Estimate as Estimate
@@ -85,7 +86,43 @@ class Reckoner:
         `data` takes operation, region, end, amount, corrects and the meter's attributes. Pass an attribute as a keyword,
         as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`.
         """
-        event = {
+        return self._queue(self._event(meter, account, quantity, id, time, data), on_refused)
+
+    def authorize(
+        self,
+        meter: str | Mapping[str, Number],
+        account: str,
+        quantity: Number | None = None,
+        *,
+        feature: str | None = None,
+        ttl: int | None = None,
+        count: bool = False,
+        dry_run: bool = False,
+        timeout: float = 5,
+        on_unavailable: Literal["raise", "allow"] = "raise",
+        id: str | int | None = None,
+        time: datetime | None = None,
+        **data: Any,
+    ) -> Authorization:
+        """Hold the highest quantity that some work can use, or raise `Denied`. Use the result in a `with` block.
+
+        `meter` can also map several meters to their quantities, and each record then has the id `<id>/<meter>`. An empty
+        mapping only checks the `feature`. `count` counts the usage at once, and `dry_run` only asks. Without a decision
+        in `timeout` seconds, the call raises `Unavailable`, unless `on_unavailable` is "allow". `data` is as in `record`.
+        """
+        if isinstance(meter, Mapping) and quantity is not None:
+            raise TypeError("a mapping of meters has its own quantities; remove `quantity`")
+        usage = meter if isinstance(meter, Mapping) else {meter: quantity}
+        id, time = uuid.uuid4().hex if id is None else id, time or datetime.now(timezone.utc)
+        events = [
+            self._event(name, account, most, f"{id}/{spell(name)}" if len(usage) > 1 else id, time, data)
+            for name, most in usage.items()
+        ]
+        query = {"feature": feature, "ttl": ttl, "count": count, "dry_run": dry_run, "account": None if events else account}
+        return authorize(Connection(self._transport, self._queue, timeout), events, query, on_unavailable)
+
+    def _event(self, meter: str, account: str, quantity: Any, id: str | int | None, time: datetime | None, data: dict) -> dict:
+        return {
             "specversion": "1.0",
             "id": uuid.uuid4().hex if id is None else str(id),
             "source": self._producer,
@@ -94,6 +131,8 @@ class Reckoner:
             "time": instant(time or datetime.now(timezone.utc)),
             "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else quantity_of(quantity)}),
         }
+
+    def _queue(self, event: dict, on_refused: OnRefused | None = None) -> str:
         line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()
         if len(line) > EVENT_BYTES_MAX:
             raise ValueError(f"the record has {len(line)} bytes, but the limit is {EVENT_BYTES_MAX}")
@@ -270,6 +309,9 @@ class AsyncReckoner(_InThreads):
 
     def customer(self, customer: str):
         return _InThreads(self._inner.customer(customer))
+
+    def authorize(self, *arguments: Any, **named: Any) -> PendingAuthorization:
+        return PendingAuthorization(lambda: self._inner.authorize(*arguments, **named))
 
     async def __aenter__(self):
         return self

@@ -8,6 +8,7 @@ from typing import Any, Literal, cast
 
 from ._api import (
     AddAccountReply,
+    AllowanceReply,
     AllowanceRow,
     Api,
     Bill,
@@ -277,6 +278,10 @@ class Customer:
     def allowance(self, sku: str | None = None) -> list[AllowanceRow]:
         """Return this month's remaining free units of a SKU, and the remaining credits and prepayments."""
         return self._api.bills_allowance(self.id, sku=sku).allowances
+
+    def entitlements(self, account: str | None = None) -> AllowanceReply:
+        """Return the current plans, features, balances, caps and holds, of one account or of all."""
+        return self._api.bills_allowance(self.id, account=account)
 
     def usage(self, meter: str, **query: Any) -> list[UsageWindow]:
         """Return the usage of a meter. `query` takes from_, to, window, zone, group_by and filters like region."""

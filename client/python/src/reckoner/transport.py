@@ -71,7 +71,7 @@ class Transport:
         url = self._urls[self._turn % len(self._urls)]
         headers = {**headers, "authorization": f"Bearer {self._token}", "accept-encoding": "gzip"}
         try:
-            limits = urllib3.Timeout(connect=3, read=timeout)
+            limits = urllib3.Timeout(connect=min(3, timeout), read=timeout)
             answer = self._pool(url).urlopen(verb, url.path.rstrip("/") + path, body, headers, retries=False, timeout=limits)
             status, retry_after = answer.status, answer.headers.get("retry-after")
             if status == 200 and "accept" in headers and answer.headers.get("content-type") == headers["accept"]:
@@ -85,11 +85,14 @@ class Transport:
         self._turn += status >= 500
         return status, data, retry_after
 
-    def call(self, verb: str, path: str, body: bytes | None, headers: dict, patience: float) -> dict | bytes:
-        """The answer, tried again for so many seconds."""
+    def call(
+        self, verb: str, path: str, body: bytes | None, headers: dict, patience: float, is_deadline: bool = False
+    ) -> dict | bytes:
+        """The answer, tried again for so many seconds. With `is_deadline`, a try that is under way also ends then."""
         deadline = time.monotonic() + patience
         for tries in range(2**62):
-            status, data, retry_after = self.once(verb, path, body, headers)
+            timeout = max(deadline - time.monotonic(), WAIT_MIN) if is_deadline else 60
+            status, data, retry_after = self.once(verb, path, body, headers, timeout)
             if status < 300 or (status == 422 and "reason" not in data):
                 return data
             wait = pause(tries, retry_after)

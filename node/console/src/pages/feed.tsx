@@ -188,6 +188,7 @@ export function Endpoints() {
 /** What each kind watches, and what its amount is. */
 const WATCHES: Record<string, [what: string, amount: string]> = {
   budget: ["estimated monthly cost", "Budget amount"],
+  low_balance: ["low prepaid balance", "Lowest balance"],
   limit: ["monthly usage of a meter", "Quantity limit"],
   burst: ["a spike in hourly cost", "Minimum cost increase (default 10)"],
 };

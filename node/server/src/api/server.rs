@@ -29,7 +29,7 @@ use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
 use super::invoicing::invoices;
 use super::invoicing::numbers;
-use super::metering::usage;
+use super::metering::{authorizations, usage};
 use super::pages;
 use super::receivables::collection;
 use super::receivables::events;
@@ -161,6 +161,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         node_rpc::internal::service(internal::InternalService(context.clone())),
         rpc::access::service(access::AccessService(context.clone())),
         rpc::usage::service(usage::UsageService(context.clone())),
+        rpc::authorizations::service(authorizations::AuthorizationsService(context.clone())),
         rpc::documents::service(documents::DocumentsService(context.clone())),
         rpc::changes::service(super::customers::changes::ChangesService(context.clone())),
         rpc::profiles::service(profiles::ProfilesService(context.clone())),

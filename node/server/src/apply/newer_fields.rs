@@ -38,6 +38,9 @@ const THIRD_FIELDS: &[(&str, &str)] = &[
     (r#""sign_up":{"#, "sign_up"),
     (r#""after_payment":true"#, "auto_top_up.after_payment"),
     (r#","restarts":""#, "restarts"),
+    (r#""features":{""#, "features"),
+    (r#""caps":[{"#, "caps"),
+    (r#""deny":true"#, "deny"),
 ];
 
 /// Checks the canonical JSON of some documents.

@@ -1,6 +1,7 @@
 //! What a node counts on the way, for its metrics. What it knows anyway is read when the page is asked for.
 
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry, core::Collector};
+use reckoner_shard::machine::authorization::holds::UnheldRecords;
 use reckoner_shard::machine::command::Verdict;
 
 /// Upper bounds of the buckets of durations, in seconds: from a fast disk to an election.
@@ -20,6 +21,8 @@ pub struct Counts {
     pub calls: IntCounterVec,
     pub call_seconds: HistogramVec,
     pub bills: IntCounter,
+    pub(crate) authorizations: IntCounterVec,
+    pub(crate) unheld_records: IntCounterVec,
     pub provider_calls: IntCounterVec,
     pub webhooks: IntCounterVec,
     pub mail: IntCounterVec,
@@ -47,6 +50,16 @@ impl Default for Counts {
                 &["verdict", "reason"],
             ),
             calls: labelled("reckoner_calls_total", "public API calls over gRPC and HTTP", &["call", "status", "who"]),
+            authorizations: labelled(
+                "reckoner_authorizations_total",
+                "authorizations, by the reason of a denial",
+                &["result"],
+            ),
+            unheld_records: labelled(
+                "reckoner_unheld_records_total",
+                "records of customers with authorizations that this node counted above their hold or without one",
+                &["hold"],
+            ),
             call_seconds: register(&registry, calls),
             bills: counter("reckoner_bills_issued_total", "bills issued while this node was their shard's leader"),
             provider_calls: labelled(
@@ -85,6 +98,14 @@ impl Default for Counts {
 }
 
 impl Counts {
+    pub(crate) fn add_unheld(&self, UnheldRecords { above_hold, without_hold }: UnheldRecords) {
+        for (hold, records) in [("exceeded", above_hold), ("missing", without_hold)] {
+            if records > 0 {
+                self.unheld_records.with_label_values(&[hold]).inc_by(records);
+            }
+        }
+    }
+
     /// So many records got this verdict.
     pub fn add_verdicts(&self, verdict: &Verdict, records: u64) {
         let reason = if let Verdict::Refused(refusal) = verdict { refusal.reason.code() } else { String::new() };

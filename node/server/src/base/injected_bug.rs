@@ -9,4 +9,8 @@ pub enum InjectedBug {
     HoldsKept,
     /// A new shard starts at machine version 1.
     ShardStartsOld,
+    /// A customer's authorization rounds do not wait for each other. The authorization number makes that harmless.
+    RoundsOverlap,
+    /// Rounds overlap, and the authorization number is not checked.
+    NumberIgnored,
 }

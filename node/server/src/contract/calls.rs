@@ -126,7 +126,8 @@ mod tests {
         // Packed usage, backups, routing, founding and migration are for our own client; usage has paths of its own.
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
                          SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart \
-                         LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage";
+                         LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage \
+                         Authorize";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());
@@ -136,7 +137,7 @@ mod tests {
             assert!(rule.reach() != Reach::NamedCustomer || input.get_field_by_name("customer").is_some(), "{name}");
             for route in &call.routes {
                 assert!(route.names().all(|field| input.get_field_by_name(field).is_some()), "{route:?}");
-                let is_usage = call.method.parent_service().name() == "Usage";
+                let is_usage = ["Usage", "Authorizations"].contains(&call.method.parent_service().name());
                 // Previews have documents as their body, and only read.
                 let reads = route.verb == "GET" || name.ends_with("Effect") || name.ends_with("CheckText");
                 assert!(reads || rule.audited || is_usage, "{name} changes something unaudited");

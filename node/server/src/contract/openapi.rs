@@ -27,6 +27,8 @@ fn document() -> Value {
             document["paths"][&route.template][route.verb.to_lowercase()] = operation(call, route, index, &mut schemas);
         }
     }
+    // A path in `by_hand.json` has this reply.
+    reference(&Call::named("Authorizations.Authorize").method.output(), true, &mut schemas);
     for (name, schema) in schemas {
         let earlier = std::mem::replace(&mut document["components"]["schemas"][&name], schema);
         assert!(earlier.is_null(), "by_hand.json and a proto file both define the schema {name}");

@@ -2,6 +2,7 @@
 //! What each call needs is said by its option `(access)` in the contract. [`check::Gate`] is the place to begin.
 
 pub mod audit;
+pub(crate) mod authorization;
 pub mod caller;
 pub mod check;
 pub mod grant;

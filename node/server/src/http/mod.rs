@@ -2,6 +2,7 @@
 //! service; only usage and streams of changes have code of their own. [`router::answer`] is the place to begin.
 
 mod accept;
+mod authorizations;
 mod aws_marketplace;
 mod body;
 mod changes;

@@ -16,7 +16,7 @@ use tracing::Instrument as _;
 use super::accept::bill_format;
 use super::body::{self, JSON};
 use super::problem::Problem;
-use super::{aws_marketplace, changes, events, transcode, usage};
+use super::{authorizations, aws_marketplace, changes, events, transcode, usage};
 use crate::base::error::ApiError;
 use crate::base::logging;
 use crate::base::net::Peer;
@@ -31,6 +31,7 @@ enum Handler {
     Contract(&'static Call, &'static Route),
     Events,
     Rows,
+    Authorizations,
     AwsMarketplace,
     Changes,
     OpenApi,
@@ -38,8 +39,9 @@ enum Handler {
 }
 
 /// The paths that have code of their own.
-const BY_HAND: [(&str, &str, Handler); 7] = [
+const BY_HAND: [(&str, &str, Handler); 8] = [
     ("POST", "/v1/events", Handler::Events),
+    ("POST", "/v1/authorizations", Handler::Authorizations),
     ("POST", "/v1/usage", Handler::Rows),
     ("POST", "/v1/aws-marketplace", Handler::AwsMarketplace),
     ("POST", "/v1/aws-marketplace/", Handler::AwsMarketplace),
@@ -81,6 +83,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         Handler::Authority => return public("application/x-pem-file", door.gate.context.secret.authority_pem()),
         Handler::Contract(call, _) => (call.name.as_str(), Some(call)),
         Handler::Events => ("Usage.Events", Some(Call::named("Usage.PushRows"))),
+        Handler::Authorizations => (authorizations::CALL.name.as_str(), Some(*authorizations::CALL)),
         Handler::Rows => ("Usage.Rows", Some(Call::named("Usage.PushRows"))),
         Handler::AwsMarketplace => ("Usage.BatchMeterUsage", Some(Call::named("Usage.PushRows"))),
         // Each topic is admitted as the call that it stands for.
@@ -116,6 +119,7 @@ async fn carry_out(
     match handler {
         Handler::Contract(call, route) => transcode::answer(gate, caller, (call, route), parts, body).await,
         Handler::Events => events::push(&gate.context, caller, parts, body).await,
+        Handler::Authorizations => authorizations::authorize(&gate.context, caller, parts, body).await,
         Handler::Rows => usage::push(&gate.context, caller, parts, body).await,
         Handler::AwsMarketplace => aws_marketplace::meter(&gate.context, caller, parts, body).await,
         Handler::Changes => changes::open(gate, &door.watches, caller.clone(), parts).await,

@@ -78,6 +78,9 @@ pub enum Message {
     Hash { reply: oneshot::Sender<(Position, Hash)> },
     /// A short look at the state itself, which no view is made for.
     Inspect(Box<dyn FnOnce(&State) + Send>),
+    /// The same for a caller that also takes views. It must not change the replicated state.
+    #[doc(hidden)]
+    InspectWithViews(Box<dyn FnOnce(&mut State) + Send>),
     /// What the state holds.
     Totals { reply: oneshot::Sender<Totals> },
     /// Pack idle customers, and answer whether more are waiting.
@@ -177,6 +180,7 @@ impl Actor for ShardActor {
             Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
             Message::Inspect(look) => look(&owned.state),
+            Message::InspectWithViews(look) => look(&mut owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
             Message::Pack { ends_period, reply } => drop(reply.send(pack_idle(&mut owned.state, ends_period))),
             Message::Due { question, reply } => {
@@ -195,6 +199,7 @@ impl ActorState {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
         }
         self.begin_folds(cut);
+        self.parts.resources.counts.add_unheld(self.state.take_unheld_records());
         *self.parts.holds.lock() = self.state.holds();
         self.parts.has_id_runs.store(!self.state.id_runs().runs.is_empty(), Ordering::Relaxed);
         if self.position.index >= self.counted_at + LIMITS_EVERY || self.parts.limits.load().is_empty() {

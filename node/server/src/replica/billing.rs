@@ -17,6 +17,7 @@ use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund_under;
 use reckoner_shard::billing::sales::Sale;
 use reckoner_shard::billing::year_terms::YearTerms;
+use reckoner_shard::machine::authorization::pending::PendingUsage;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource, RunDocuments};
@@ -159,8 +160,32 @@ pub async fn expected(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<Vec<ExpectedPostings>, Refusal> {
-    let mut expected: Vec<ExpectedPostings> = Vec::new();
-    let mut queue = VecDeque::from(to_come(&*view.cycles(root)?, cycle));
+    expected_with(resources, view, root, cycle, &Outstanding::default()).await
+}
+
+/// Usage of earlier cycles that needs its share of the balances, although no bill for it is due first.
+#[derive(Default)]
+pub(crate) struct Outstanding {
+    pub held: PendingUsage,
+    /// All late usage counts, even if its correction comes after the cycle's own bill.
+    pub has_late: bool,
+}
+
+pub(crate) async fn expected_with(
+    resources: &Arc<Resources>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+    outstanding: &Outstanding,
+) -> Result<Vec<ExpectedPostings>, Refusal> {
+    let (mut expected, cycles) = (Vec::<ExpectedPostings>::new(), view.cycles(root)?);
+    let mut queue = VecDeque::from(to_come(&cycles, cycle));
+    let late = cycles.late.keys().copied().filter(|_| outstanding.has_late);
+    for earlier in late.chain(outstanding.held.times().map(|time| cycles.calendar.cycle_at(time))) {
+        if earlier < cycle && !queue.contains(&earlier) {
+            queue.push_back(earlier);
+        }
+    }
     let oldest = queue.iter().min().copied().unwrap_or(CycleId::LAST);
     let view = &history::recalled(resources, view, root, |carried| carried.until > oldest).await?;
     while let Some(earlier) = queue.pop_front() {
@@ -171,6 +196,10 @@ pub async fn expected(
         // A cycle that comes twice is folded anew as a whole.
         expected.retain(|own| own.terms.first != earlier);
         source.fold.expect(&expected);
+        source.fold.counters.extend(outstanding.held.counters(&source.fold));
+        if outstanding.has_late {
+            source.fold.counters.extend(view.late_while_closing(&source.fold)?);
+        }
         let (version, catalogue) = (source.fold.version.version, source.fold.catalogue.clone());
         let bills =
             workers::run(workers::for_size(resources.workers.as_ref(), source.size()), move || source.estimates())
@@ -192,7 +221,7 @@ pub async fn expected(
     Ok(expected)
 }
 
-async fn source_alone(
+pub(crate) async fn source_alone(
     resources: &Arc<Resources>,
     view: &Arc<View>,
     root: &AccountId,

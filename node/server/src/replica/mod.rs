@@ -1,6 +1,7 @@
 //! One replica of one shard: its state, the bills that it folds, and whether it equals the others.
 
 pub mod actor;
+pub(crate) mod authorization;
 pub mod billing;
 pub mod bills_due;
 pub mod completeness;

@@ -14,6 +14,8 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::watch::WatchRule;
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
@@ -267,9 +269,15 @@ impl Shard {
         // A replica of an older release would halt at a command that it cannot decode.
         let is_newer = |command: &Command| match command {
             Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
+            Command::Books(books)
+                if matches!(books.action, SlotAction::Watch { rule: Some(WatchRule::LowBalance { .. }), .. }) =>
+            {
+                self.machine_version() < THIRD_MACHINE
+            }
             Command::IfMatch { .. }
             | Command::Audited { .. }
             | Command::ChangeCustomer(_)
+            | Command::ChangeHolds(_)
             | Command::CreateCustomer { .. } => self.machine_version() < THIRD_MACHINE,
             _ => false,
         };
@@ -326,6 +334,14 @@ impl Shard {
         look: impl FnOnce(&State) -> T + Send + 'static,
     ) -> Result<T, Error> {
         self.ask(|reply| Message::Inspect(Box::new(move |state| drop(reply.send(look(state)))))).await
+    }
+
+    /// The same for a caller that also takes views. It must not change the replicated state.
+    pub(crate) async fn inspect_with_views<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut State) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.ask(|reply| Message::InspectWithViews(Box::new(move |state| drop(reply.send(look(state)))))).await
     }
 
     /// What this replica holds in memory.

@@ -10,6 +10,7 @@ use parking_lot::RwLock;
 use reckoner_raft::group::Group;
 use reckoner_sdk::grpc::service::LocalServices;
 use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::machine::authorization::call::AuthorizationCall;
 use reckoner_shard::machine::query::View;
 use tokio::sync::Notify;
 
@@ -18,6 +19,7 @@ use super::job_queue::JobQueue;
 use super::usage::grouping::RequestGroups;
 use super::usage::route_cache::RouteCache;
 use crate::peers::resources::Resources;
+use crate::replica::authorization::rounds::{Answer, RoundQueues};
 use crate::replica::registry::ReplicaRegistry;
 use crate::replica::shard::Shard;
 
@@ -27,6 +29,8 @@ pub struct Context {
     pub shards: Arc<Shards>,
     pub routes: RouteCache,
     pub grouping: RequestGroups,
+    pub(crate) authorizations: RequestGroups<AuthorizationCall, Answer>,
+    pub(crate) rounds: RoundQueues,
     pub customer_locks: CustomerLocks,
     pub job_queue: JobQueue,
     /// The gRPC services behind the gate, while the server runs.

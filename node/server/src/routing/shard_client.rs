@@ -166,12 +166,8 @@ async fn execute_once(
             return payment_recall::repeat_refused(context, &shard, commands, done).await.map_err(of_group);
         }
         Some(shard) => shard.leader().map(|(_, address)| address),
-        None => {
-            let state = context.meta.state();
-            let row = state.replicas().iter().find(|row| row.shard == id.0);
-            // Nobody says here who leads: each of its nodes in turn.
-            row.and_then(|row| state.address(*row.nodes.get(attempt % row.nodes.len().max(1))?)).map(str::to_owned)
-        }
+        // Nobody says here who leads: each of its nodes in turn.
+        None => holder(context, id, attempt),
     };
     let Some(address) = leader else {
         return Err(ApiError::unavailable(format!("shard {id} has no leader at the moment; try again")));
@@ -188,6 +184,13 @@ async fn execute_once(
     };
     let outcomes = outcomes_of(&reply.outcome).map_err(of_group)?;
     Ok((outcomes, Position { index: reply.index, term: reply.term }))
+}
+
+/// The address of one of the nodes that have a replica of the shard.
+pub(super) fn holder(context: &Context, shard: ShardId, turn: usize) -> Option<String> {
+    let state = context.meta.state();
+    let nodes = &state.replicas().iter().find(|row| row.shard == shard.0)?.nodes;
+    state.address(*nodes.get(turn % nodes.len().max(1))?).map(str::to_owned)
 }
 
 /// What another node says is no, or leaves open.

@@ -1,12 +1,12 @@
 //! Prices a subscription change with the fold that will bill it.
 
 use super::advance_terms::advance_terms;
-use super::plan_terms::{PlanTerms, expand};
+use super::plan_terms::PlanTerms;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::{BillBody, Line, LineKind};
-use crate::billing::fold::fold_under;
+use crate::billing::fold::{ExpandedTerms, fold_under};
 use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::difference::further;
@@ -30,8 +30,7 @@ pub struct Quote {
 /// A cycle under the contract before or after the change.
 struct Scenario<'a> {
     input: FoldInput<'a>,
-    expanded: Option<Contract>,
-    plans: PlanTerms,
+    terms: ExpandedTerms<'a>,
 }
 
 /// Prices the change of subscription `id` on a local `day`. `earlier` are the cycle's documents.
@@ -70,7 +69,7 @@ pub fn quote(
         false => None,
     };
 
-    let advance = advance_increase(before.input, [before.expanded, after.expanded], (id, day), memory)?;
+    let advance = advance_increase(before.input, [before.terms.expanded, after.terms.expanded], (id, day), memory)?;
     Ok(Quote {
         due: Money(advance + withheld),
         usage_due,
@@ -82,22 +81,18 @@ pub fn quote(
 
 /// The advance fees of a subscription to a plan in a cycle, up to and including a local day, as its payer pays them.
 pub fn charged_ahead(input: &FoldInput<'_>, subscription: &str, day: Timestamp) -> Result<Money, FoldError> {
-    let Scenario { input, expanded, .. } = Scenario::new(input, input.contract);
-    advance_increase(input, [None, expanded], (subscription, day), &mut FoldMemory::default()).map(Money)
+    let Scenario { input, terms } = Scenario::new(input, input.contract);
+    advance_increase(input, [None, terms.expanded], (subscription, day), &mut FoldMemory::default()).map(Money)
 }
 
 impl<'a> Scenario<'a> {
     fn new(input: &FoldInput<'a>, contract: Option<&'a Contract>) -> Self {
-        let FoldInput { catalogue, hierarchy, cycle, .. } = *input;
-        let in_force = contract.filter(|terms| terms.is_in_force(cycle));
-        let (expanded, plans) = in_force.and_then(|terms| expand(terms, catalogue, hierarchy, cycle)).unzip();
-        Scenario { input: FoldInput { contract, ..input.clone() }, expanded, plans: plans.unwrap_or_default() }
+        let input = FoldInput { contract, ..input.clone() };
+        Scenario { terms: ExpandedTerms::of(&input), input }
     }
 
     fn fold(&self, memory: &mut FoldMemory) -> Result<Vec<BillBody>, FoldError> {
-        let contract =
-            self.expanded.as_ref().or(self.input.contract.filter(|terms| terms.is_in_force(self.input.cycle)));
-        Ok(fold_under((&self.input, CounterOrder::Any), (contract, &self.plans), memory)?.0)
+        Ok(self.terms.fold(&self.input, memory)?.0)
     }
 }
 

@@ -30,6 +30,8 @@ pub enum WatchRule {
     Burst { floor: Money },
     /// What a young customer may owe is part of each reading.
     Newcomer,
+    /// The credits and prepayments that are left add up to less than this. From machine version 3 on.
+    LowBalance { below: Money },
 }
 
 /// What the leader has measured of a cycle.
@@ -49,6 +51,8 @@ pub enum MeasuredValue {
     },
     /// The list value so far of each account and service.
     ListValues(Currency, Vec<(AccountId, Box<str>, Money)>),
+    /// The sum of the credits and prepayments that are left.
+    Balance(Currency, Money),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +107,19 @@ impl Watch {
                 let (seen, limit) = (amount.digits(*currency), limit.digits(*currency));
                 let text = format!("{cycle} costs the newcomer {root} {seen} {currency} so far; it may owe {limit}");
                 self.is_new(cycle, 100).then(|| money_signal("newcomer", text, (cycle, *currency), [seen, limit]))
+            }
+            (WatchRule::LowBalance { below }, MeasuredValue::Balance(_, left)) if *left >= below => {
+                // The next drop raises another alert.
+                self.told.clear();
+                None
+            }
+            (WatchRule::LowBalance { below }, MeasuredValue::Balance(currency, left)) if self.told.is_empty() => {
+                self.told.push((cycle, 100));
+                let (seen, limit) = (left.digits(*currency), below.digits(*currency));
+                let text = format!("{root} has {seen} {currency} left, below the {limit} of its alert rule {name}");
+                let mut signal = money_signal("low_balance", text, (cycle, *currency), [seen, limit]);
+                signal.facts.push(("watch".into(), name));
+                Some(signal)
             }
             (WatchRule::Burst { floor }, MeasuredValue::ListValues(currency, values)) => {
                 let of_series = |value| self.follow(value, (cycle, *currency), floor, now);

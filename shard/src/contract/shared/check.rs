@@ -123,7 +123,8 @@ fn as_contract(shared: SharedContractDocument, problems: &mut Problems) -> Contr
     }
     let mut contract = shared.template();
     contract.subscriptions.iter_mut().for_each(|own| own.from = shared.effective.start());
-    ContractDocument { extends: None, effective: shared.effective, clauses: shared.clauses, ..contract }
+    let SharedContractDocument { effective, clauses, features, caps, .. } = shared;
+    ContractDocument { extends: None, effective, clauses, features, caps, ..contract }
 }
 
 fn check_conditions(document: &TaxRatesDocument, problems: &mut Problems) {

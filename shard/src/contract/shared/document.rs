@@ -8,6 +8,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::contract::document::{ANY_CUSTOMER, ClauseDocument, ContractDocument, SubscriptionDocument};
 use crate::contract::document_clause::TaxDocument;
 use crate::contract::document_tax::TaxRateDocument;
+use crate::pricing::entitlements::document::{CapDocument, Features};
 use crate::pricing::shared_terms::{SharedKind, SharedTerms};
 
 /// The id of the clause that a catalogue's tax rates add to a contract.
@@ -37,6 +38,12 @@ pub struct SharedContractDocument {
     /// The invoice settings that a new customer starts with, such as `payment_days`. Existing customers keep theirs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bill_to: Vec<BillToDocument>,
+    /// The features of every customer, by name. Each replaces the same feature of a plan.
+    #[serde(default, skip_serializing_if = "Features::is_empty")]
+    pub features: Features,
+    /// The limits that authorizations enforce on each customer. Each replaces a plan's cap with the same id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caps: Vec<CapDocument>,
 }
 
 /// A subscription that starts on a new customer's first day. Set exactly one of `plan`, `fee` and `sku`.

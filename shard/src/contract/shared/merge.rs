@@ -62,8 +62,9 @@ impl TermsSource<'_> {
         let mut document =
             own.cloned().unwrap_or_else(|| ContractDocument::empty(self.customer, self.first, self.first));
         if let Some(terms) = contract {
-            let shared = SharedContractDocument::read(terms, self.customer.as_str()).map_err(unreadable)?;
+            let mut shared = SharedContractDocument::read(terms, self.customer.as_str()).map_err(unreadable)?;
             used.overrides = self.basis.overrides.clone().filter(|_| document.extends.is_none());
+            add_entitlements(&mut document, &mut shared);
             self.add_clauses(&mut document, shared, used.overrides.as_deref());
         }
         if let Some(terms) = tax_rates {
@@ -134,6 +135,14 @@ impl TermsSource<'_> {
         heading.effective.is_none_or(|from| start(from) < self.cycle.end())
             && heading.until.is_none_or(|until| self.cycle.start() < start(until))
     }
+}
+
+/// The customer's own features and caps replace the shared ones with the same names.
+fn add_entitlements(document: &mut ContractDocument, shared: &mut SharedContractDocument) {
+    shared.features.retain(|name, _| !document.features.contains_key(name));
+    shared.caps.retain(|cap| document.caps.iter().all(|negotiated| negotiated.id != cap.id));
+    document.features.append(&mut shared.features);
+    document.caps.append(&mut shared.caps);
 }
 
 /// False for a clause that ends before the contract starts, or starts after it ends.

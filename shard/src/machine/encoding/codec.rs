@@ -29,6 +29,7 @@ use crate::base::time::Timestamp;
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
 use crate::contract::changes::request::CustomerChange;
+use crate::machine::authorization::change::HoldChange;
 use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
@@ -276,6 +277,7 @@ fn to_wire(command: &Command) -> wire::Command {
         }
         Command::GrantNumbers(own) => Kind::GrantNumbers(own.clone()),
         Command::Books(own) => Kind::Books(own.encode()),
+        Command::ChangeHolds(change) => Kind::ChangeHolds(change.encode()),
         Command::Offboard(own) => Kind::Offboard(own.encode()),
         Command::TakeOver(own) => Kind::TakeOver(own.encode()),
         Command::ExpireIds { before } => Kind::ExpireIds(before.0),
@@ -411,6 +413,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
         Kind::GrantNumbers(own) => Command::GrantNumbers(own),
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
+        Kind::ChangeHolds(bytes) => Command::ChangeHolds(HoldChange::decode(&bytes)?.into()),
         Kind::Offboard(own) => Command::Offboard(OffboardingRequest::decode(&own)?),
         Kind::TakeOver(own) => Command::TakeOver(Box::new(Takeover::decode(&own)?)),
         Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },

@@ -63,9 +63,9 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
             OutcomeKind::Cut(wire::CutDone { index: *index, at: at.0, ended_grace: *ended_grace })
         }
         CommandOutcome::Done(Done::Enrolled { same, refused }) => {
-            let (refused, refusals) = refused.iter().map(|(at, refusal)| (*at, refusal_to_wire(refusal))).unzip();
-            OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same: same.clone(), refused, refusals })
+            OutcomeKind::Enrolled(verdicts_to_wire(same, refused))
         }
+        CommandOutcome::Done(Done::Authorized(refused)) => OutcomeKind::Authorized(verdicts_to_wire(&[], refused)),
     };
     wire::CommandOutcome { kind: Some(kind) }
 }
@@ -84,11 +84,25 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
             Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }
         }
         OutcomeKind::Cut(cut) => Done::Cut { index: cut.index, at: Timestamp(cut.at), ended_grace: cut.ended_grace },
-        OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same, refused, refusals }) => {
-            let refused = refused.into_iter().zip(refusals).map(|(at, own)| Ok((at, refusal_from_wire(own)?)));
-            Done::Enrolled { same, refused: refused.collect::<Result<_, String>>()? }
+        OutcomeKind::Enrolled(verdicts) => {
+            Done::Enrolled { same: verdicts.same.clone(), refused: refusals_from_wire(verdicts)? }
         }
+        OutcomeKind::Authorized(verdicts) => Done::Authorized(refusals_from_wire(verdicts)?),
     }))
+}
+
+fn verdicts_to_wire(same: &[u32], refused: &[(u32, Refusal)]) -> wire::EnrolmentVerdicts {
+    let (refused, refusals) = refused.iter().map(|(at, refusal)| (*at, refusal_to_wire(refusal))).unzip();
+    wire::EnrolmentVerdicts { same: same.to_vec(), refused, refusals }
+}
+
+fn refusals_from_wire(verdicts: wire::EnrolmentVerdicts) -> Result<Vec<(u32, Refusal)>, String> {
+    verdicts
+        .refused
+        .into_iter()
+        .zip(verdicts.refusals)
+        .map(|(at, refusal)| Ok((at, refusal_from_wire(refusal)?)))
+        .collect()
 }
 
 fn segment_to_wire(verdict: &SegmentVerdict) -> wire::SegmentVerdict {

@@ -128,6 +128,13 @@ fn history() -> Vec<TestShard> {
 
     store.shard.ok(Command::CreateCustomer { document: hierarchy("solo", "2024-11", ""), job: "solo".to_owned() });
 
+    // A round holds one record and counts another.
+    let mut calls = [1, 2].map(|number| store.shard.call("solo", number, 5));
+    calls.iter_mut().for_each(|call| call.customer = account("solo"));
+    calls[1].ttl_seconds = None;
+    let change = store.shard.round(&calls).change.unwrap();
+    store.shard.ok(Command::ChangeHolds(Box::new(change)));
+
     // A top-up issues its invoice, and the second one has an audit record.
     for id in ["first", "second"] {
         let top_up = GrantRequest::TopUp { id: id.into(), prepayment: None, amount: Money::ONE, is_automatic: false };
@@ -463,6 +470,7 @@ fn kind(command: &Command) -> &'static str {
         Command::IfMatch { .. } => "if-match",
         Command::ChangeCustomer(_) => "change-customer",
         Command::Audited { .. } => "audited",
+        Command::ChangeHolds(_) => "change-holds",
         Command::CreateCustomer { .. } => "create-customer",
         Command::Tick => "tick",
         Command::Digest => "digest",
@@ -471,7 +479,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 38;
+const KINDS: usize = 39;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

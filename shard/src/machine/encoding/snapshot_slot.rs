@@ -18,6 +18,7 @@ use super::wire_values::{
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
 use crate::books::storage::slot_books::SlotBooks;
+use crate::machine::authorization::holds::HoldTable;
 use crate::machine::customers::profile_table::ProfileTable;
 use crate::machine::customers::roots::{Root, Roots};
 use crate::machine::moves::level_outbox::LevelOutbox;
@@ -151,6 +152,9 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.pages.iter(), put, |part, (cycle, hash)| {
         part.pages.push(wire_state::PageId { cycle: cycle.ordinal(), hash: hash.to_vec() });
     });
+    if let Some(holds) = &data.holds {
+        holds.write(&mut |part| put(wire_state::SlotPart { holds: vec![part], ..Default::default() }));
+    }
     if *data.numbers != NumberRegister::default() {
         put(wire_state::SlotPart { numbers: Some(NumberRegister::clone(&data.numbers)), ..Default::default() });
     }
@@ -261,6 +265,9 @@ pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profil
             return Err("the account directory has an unexpected entry for a plain customer".to_owned());
         }
         data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
+    }
+    if !part.holds.is_empty() {
+        data.holds = Some(Arc::new(HoldTable::read(&part.holds)?));
     }
     if !part.transfers.is_empty() {
         data.transfers = Some(Arc::new(Transfers::from_wire(&part.transfers)?));

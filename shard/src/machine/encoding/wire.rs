@@ -17,7 +17,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50, 55, 56, 57, 58, 59"
+                33, 34, 40, 45, 50, 55, 56, 57, 58, 59, 60"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -101,6 +101,8 @@ pub mod command {
         Audited(super::WrappedCommand),
         #[prost(message, tag = "59")]
         CreateCustomer(super::PutDocument),
+        #[prost(bytes, tag = "60")]
+        ChangeHolds(Vec<u8>),
     }
 }
 
@@ -467,7 +469,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -493,6 +495,8 @@ pub mod command_outcome {
         /// JSON.
         #[prost(bytes, tag = "9")]
         ToppedUp(Vec<u8>),
+        #[prost(message, tag = "10")]
+        Authorized(super::EnrolmentVerdicts),
     }
 }
 

@@ -199,6 +199,8 @@ pub struct SlotPart {
     pub packs_customers: bool,
     #[prost(bytes = "vec", repeated, tag = "50")]
     pub zones: Vec<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "51")]
+    pub holds: Vec<Vec<u8>>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

@@ -9,7 +9,7 @@ use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::body::bill::{BillBody, FIRST_MACHINE, postings};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::cycle::{BillHash, post};
@@ -117,6 +117,14 @@ impl FoldSource {
             terms.brought.iter().for_each(|(balance, amount)| post(balances, balance, *amount));
             self.year_terms.push(terms.clone());
         }
+    }
+
+    /// The postings of its next `bills`, for the source of a later cycle.
+    #[doc(hidden)]
+    pub fn expected_postings(&self, bills: &[BillBody]) -> ExpectedPostings {
+        let brought = postings(bills).into_iter().map(|posting| (posting.balance, posting.amount)).collect();
+        let terms = YearTerms { first: self.cycle, catalogue: self.catalogue.clone(), brought };
+        ExpectedPostings { version: self.version.version, terms }
     }
 
     /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:

@@ -1,5 +1,7 @@
 //! Counts the records of a segment that are identified by ids: recognises duplicates and remembers new ids.
 
+use std::sync::Arc;
+
 use super::early_attributes::series_hash_in_cycle;
 use super::id_store::{IdStore, too_old};
 use super::ingest::SegmentCounter;
@@ -86,6 +88,9 @@ impl SegmentCounter<'_> {
             _ => self.count(at, record)?,
         };
         store.insert(self.live, owner, IdEntry { key, series, content }, record.start);
+        if let Some(holds) = &mut self.live.data.holds {
+            Arc::make_mut(holds).settle(&(customer, key), (record.quantity, record.amount), self.stamp, self.unheld);
+        }
         Ok(verdict)
     }
 

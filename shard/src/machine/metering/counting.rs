@@ -249,7 +249,7 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
 }
 
 /// Whether usage of that cycle is late; refused where the cycle does not count.
-pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
+pub(in crate::machine) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
     row.check_not_halted()?;
     let (root, open) = (row.name(), row.open().ordinal());
     if let Some(day) = row.settings().and_then(|hierarchy| hierarchy.end_reached(start)) {
@@ -288,7 +288,7 @@ pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) 
 }
 
 /// Ordinal of the day or hour within the cycle, of a local time.
-fn bucket_of(bucket: Bucket, start: Timestamp, calendar: &Calendar) -> Option<u16> {
+pub(in crate::machine) fn bucket_of(bucket: Bucket, start: Timestamp, calendar: &Calendar) -> Option<u16> {
     let length = bucket.length()?;
     Some(((start.0 - calendar.start(calendar.cycle_of(start)).0) / length) as u16)
 }

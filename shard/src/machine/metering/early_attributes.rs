@@ -24,7 +24,7 @@ pub(super) fn series_hash_in_cycle(data: &SlotData, record: &Record<'_>, owner: 
 }
 
 /// Dimensions in the form that the series table looks up. It ignores the account and the scale.
-pub(super) fn definition_of(dimensions: &Dimensions) -> Definition<'_> {
+pub(in crate::machine) fn definition_of(dimensions: &Dimensions) -> Definition<'_> {
     let Dimensions { service, usage_type, operation, region, attributes } = dimensions;
     let attributes = attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     Definition { scale: 0, account: "", service, usage_type, operation, region, attributes }

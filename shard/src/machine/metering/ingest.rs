@@ -16,6 +16,7 @@ use super::window::Window;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::base::zigzag;
+use crate::machine::authorization::holds::UnheldRecords;
 use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, UsageNotes, Verdict, VerdictRange};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
@@ -163,6 +164,8 @@ impl State {
             live,
             catalogues,
             is_simulation: self.is_simulation,
+            stamp: self.stamp,
+            unheld: &mut self.unheld,
             window,
             segment,
             defined,
@@ -214,7 +217,7 @@ fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
 
 /// Usage of an account that is leaving waits until it is known elsewhere: a segment with any is refused before anything
 /// moves.
-fn check_leaving(data: &SlotData, segment: &Segment<'_>) -> Result<(), Refusal> {
+pub(in crate::machine) fn check_leaving(data: &SlotData, segment: &Segment<'_>) -> Result<(), Refusal> {
     for index in 0..segment.records as usize {
         let reference = segment.reference(segment.series.get(index) as u64);
         let Some(account) = account_of(data, segment, reference) else { continue };
@@ -299,6 +302,8 @@ pub(super) struct SegmentCounter<'a> {
     pub live: &'a mut LiveSlot,
     pub catalogues: Catalogues<'a>,
     is_simulation: bool,
+    pub stamp: Timestamp,
+    pub unheld: &'a mut UnheldRecords,
     pub window: &'a mut Window,
     pub segment: &'a Segment<'a>,
     /// What the definitions came to.

@@ -2,9 +2,9 @@
 
 mod by_id;
 pub(super) mod compact;
-mod counting;
+pub(super) mod counting;
 mod dry_run;
-mod early_attributes;
+pub(super) mod early_attributes;
 pub mod epochs;
 mod first_use;
 mod id_memory;
@@ -16,7 +16,7 @@ pub(super) mod meter_row;
 pub(super) mod proceeds;
 pub mod producers;
 mod read_ahead;
-mod record;
+pub(super) mod record;
 mod restating;
 pub mod sealing;
 pub(super) mod seller_limits;

@@ -65,6 +65,14 @@ impl State {
                 continue;
             }
             let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { continue };
+            // Otherwise only the slot's next authorization removes expired holds.
+            if live.data.holds.as_ref().is_some_and(|holds| holds.expired(self.stamp).next().is_some()) {
+                live.thaw();
+                live.data
+                    .holds
+                    .iter_mut()
+                    .for_each(|holds| std::sync::Arc::make_mut(holds).remove_expired(self.stamp, usize::MAX));
+            }
             let today = self.stamp.0 / DAY;
             if live.data.homes.iter().any(|(_, home)| home.is_idle(today)) {
                 live.thaw();

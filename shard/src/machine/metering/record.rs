@@ -107,20 +107,29 @@ impl<'a> Record<'a> {
 
     /// Hash of everything but its name and its series.
     pub fn content_hash(&self) -> u32 {
-        let mut bytes = [0; 16 + 8 + 9 + 17 + 128];
-        bytes[..16].copy_from_slice(&self.quantity.to_le_bytes());
-        bytes[16..24].copy_from_slice(&self.start.0.to_le_bytes());
-        if let Some(end) = self.end {
-            bytes[24] = 1;
-            bytes[25..33].copy_from_slice(&end.0.to_le_bytes());
-        }
-        if let Some(amount) = self.amount {
-            bytes[33] = 1;
-            bytes[34..50].copy_from_slice(&amount.to_le_bytes());
-        }
-        bytes[50..50 + self.corrected.len()].copy_from_slice(self.corrected);
-        xxhash_rust::xxh3::xxh3_64(&bytes[..50 + self.corrected.len()]) as u32
+        content_hash((self.quantity, self.amount), (self.start, self.end), self.corrected)
     }
+}
+
+#[inline]
+pub(in crate::machine) fn content_hash(
+    (quantity, amount): (i128, Option<i128>),
+    (start, end): (Timestamp, Option<Timestamp>),
+    corrected: &[u8],
+) -> u32 {
+    let mut bytes = [0; 16 + 8 + 9 + 17 + 128];
+    bytes[..16].copy_from_slice(&quantity.to_le_bytes());
+    bytes[16..24].copy_from_slice(&start.0.to_le_bytes());
+    if let Some(end) = end {
+        bytes[24] = 1;
+        bytes[25..33].copy_from_slice(&end.0.to_le_bytes());
+    }
+    if let Some(amount) = amount {
+        bytes[33] = 1;
+        bytes[34..50].copy_from_slice(&amount.to_le_bytes());
+    }
+    bytes[50..50 + corrected.len()].copy_from_slice(corrected);
+    xxhash_rust::xxh3::xxh3_64(&bytes[..50 + corrected.len()]) as u32
 }
 
 /// What sign a record may have and whether it may correct another.
@@ -155,7 +164,7 @@ pub(super) fn id_reused(meter: &MeterRow) -> Refusal {
 }
 
 /// What a record leaves beside a sum: what it is of, the entry, and how it joins others.
-pub(in crate::machine) fn note(
+pub(super) fn note(
     meter: &MeterRow,
     record: &Record<'_>,
     counted: i128,

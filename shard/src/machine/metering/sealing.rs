@@ -90,7 +90,12 @@ impl State {
     }
 
     /// Rejects a segment that has a record which could be in a run newer than run number `searched`.
-    pub(super) fn check_searched(&self, live: &LiveSlot, segment: &Segment<'_>, searched: u64) -> Result<(), Refusal> {
+    pub(in crate::machine) fn check_searched(
+        &self,
+        live: &LiveSlot,
+        segment: &Segment<'_>,
+        searched: u64,
+    ) -> Result<(), Refusal> {
         let newer = self.id_runs.after(searched);
         if !newer.iter().any(|run| run.slots.contains(segment.slot)) {
             return Ok(());

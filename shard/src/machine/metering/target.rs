@@ -203,7 +203,7 @@ pub(in crate::machine) fn account_of<'a>(
     }
 }
 
-pub(super) fn unknown_account(account: &str, slot: Slot) -> Refusal {
+pub(in crate::machine) fn unknown_account(account: &str, slot: Slot) -> Refusal {
     let detail = format!(
         "account '{account}' is not in any hierarchy of slot {slot}; add the account to a hierarchy, or look up its \
          customer again"

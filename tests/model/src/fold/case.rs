@@ -237,7 +237,8 @@ impl Case {
         Ok(shown)
     }
 
-    fn folded<R>(&self, make: impl FnOnce(&FoldInput<'_>) -> Result<R, String>) -> Result<R, String> {
+    /// Passes the engine's input to `make`.
+    pub fn folded<R>(&self, make: impl FnOnce(&FoldInput<'_>) -> Result<R, String>) -> Result<R, String> {
         // The drawn documents must pass the engine's own validation.
         let catalogue = Catalogue::compile(&document::<CatalogueDocument>(&self.catalogue)?);
         let catalogue = catalogue.map_err(|problems| format!("{problems:#?}\n{:#}", self.catalogue))?;

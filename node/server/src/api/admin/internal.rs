@@ -27,12 +27,12 @@ use crate::apply::{opening, rehearsal};
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal::Internal;
 use crate::base::internal::{
-    CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
-    DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
-    FoldedRequest, HealthReply, HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, MembersReply,
-    MembersRequest, NumbersReply, NumbersRequest, PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply,
-    ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply,
-    TransferLeadershipRequest,
+    AuthorizationAnswers, AuthorizationCalls, CheckIdentityReply, CheckIdentityRequest, CompletenessReply,
+    CompletenessRequest, ContentsPart, ContentsRequest, DescribeReply, DescribeRequest, DigestReply, DigestRequest,
+    ExecuteReply, ExecuteRequest, FoldId, FoldedReply, FoldedRequest, HealthReply, HealthRequest, HelloReply,
+    HelloRequest, JoinReply, JoinRequest, MembersReply, MembersRequest, NumbersReply, NumbersRequest, PlainFoldId,
+    ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply,
+    StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
 };
 use crate::base::internal::{
     FindPayersReply, FindPayersRequest, OpenJobReply, OpenJobRequest, RehearseReply, RehearseRequest, ShardFactsReply,
@@ -47,6 +47,7 @@ use crate::routing::context::Context;
 use crate::routing::payer_search;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
+use crate::routing::usage::authorizations;
 use crate::routing::{directory, epochs, identity_check, numbers, shard_facts};
 use crate::tables::access_rows::AccessChange;
 use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
@@ -330,6 +331,10 @@ impl Internal for InternalService {
         let shard = self.0.shards.get(ShardId(request.into_inner().shard));
         let missing = shard.and_then(|shard| shard.completeness().lost());
         Ok(Response::new(CompletenessReply { missing }))
+    }
+
+    async fn authorize(&self, request: Request<AuthorizationCalls>) -> Result<Response<AuthorizationAnswers>, Status> {
+        Ok(Response::new(authorizations::answer_peer(&self.0, request.into_inner()).await?))
     }
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<ExecuteReply>, Status> {

@@ -1,23 +1,22 @@
-//! May this customer still? What is left of allowances, free units, credits and prepayments is read off folds of the
-//! cycle, so it is what the bill will say.
+//! Reports a customer's plans, features, balances and totals. All amounts are read off the bills that the open cycle
+//! would have.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use reckoner_sdk::proto::{AllowanceReply, AllowanceRequest, AllowanceRow};
-use reckoner_shard::base::id::{AccountId, ClauseId, PriceId};
-use reckoner_shard::base::money::Quantity;
+use reckoner_sdk::proto::{
+    AllowanceReply, AllowanceRequest, AllowanceRow, CurrentPlan, CycleTotalsReply, CycleTotalsRequest, Freshness,
+    PayerCycleTotal, Position, UsageHold,
+};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::{Quantity, print_scaled};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Source};
 use reckoner_shard::billing::difference::after;
-use reckoner_shard::billing::fold::{GrantsLeft, fold_with_grants};
 use reckoner_shard::billing::input::FoldError;
-use reckoner_shard::contract::subscription::Subscription;
-use reckoner_shard::contract::terms::{Clause, Mechanism};
+use reckoner_shard::machine::authorization::rater::{MERGED_COUNTERS_MIN, Rater};
 use reckoner_shard::machine::fold_source::FoldSource;
-use reckoner_shard::machine::wallets::Wallets;
-use reckoner_shard::pricing::catalogue::SkuIndex;
+use reckoner_shard::machine::query::View;
 use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::pool::SplitKey;
 
@@ -25,96 +24,144 @@ use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller;
+use crate::replica::authorization::replies::{allowance_row, cap_rows, fund_row};
+use crate::replica::authorization::sources;
 use crate::replica::billing::{self, FoldScope};
 use crate::routing::context::Context;
 
-/// Answers the question.
+const HOLDS_LISTED: usize = 100;
+
+/// A read of one customer's open cycle.
+struct CycleRead {
+    root: AccountId,
+    view: Arc<View>,
+    cycle: CycleId,
+    now: Timestamp,
+    position: Position,
+}
+
+/// Returns everything that a customer has left, with its holds counted as usage.
 pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Result<AllowanceReply, ApiError> {
-    let root = wire::account_in(&request.customer)?;
-    let (shard, mut read) = wire::read_of(context, &root, request.freshness).await?;
+    let CycleRead { root, view, cycle, now, position } =
+        read(context, (&request.customer, &request.cycle), request.freshness).await?;
+    let source = sources::with_holds(context, (&view, &root), &[cycle], now).await?.remove(0);
+    let (holds, hold_count) =
+        (holds(&view, &source.fold, &request.account, now)?, view.held_usage(&root, now)?.records() as u32);
+    drop(view);
+    let reply = rate(context, source, move |source| remainders(source, &request, now)).await?;
+    Ok(AllowanceReply { cycle: cycle.to_string(), position: Some(position), holds, hold_count, ..reply })
+}
+
+pub(crate) async fn totals(context: &Arc<Context>, request: CycleTotalsRequest) -> Result<CycleTotalsReply, ApiError> {
+    let CycleRead { root, view, cycle, now, position } =
+        read(context, (&request.customer, &request.cycle), request.freshness).await?;
+    let source = billing::source(context, &view, &root, cycle, FoldScope::Balances).await?;
+    drop(view);
+    let summarize = move |source: &billing::Source| {
+        let rater = Rater::new(after(source.fold.input(), &source.earlier), now).merging(MERGED_COUNTERS_MIN);
+        let (totals, mut reply) = (rater.totals().map_err(broken)?, CycleTotalsReply::default());
+        (reply.cycle, reply.position) = (cycle.to_string(), Some(position));
+        reply
+            .balances
+            .extend(rater.funds().zip(totals.balances).map(|(fund, left)| fund_row(&rater, fund, left.map(Some))));
+        for (payer, currency, amount) in totals.payables {
+            let mut row = PayerCycleTotal::default();
+            (row.payer, row.currency, row.total) = (payer.to_string(), currency.to_string(), amount.digits(currency));
+            reply.totals.push(row);
+        }
+        Ok(reply)
+    };
+    rate(context, source, summarize).await
+}
+
+async fn read(
+    context: &Arc<Context>,
+    (customer, cycle): (&str, &str),
+    freshness: Option<Freshness>,
+) -> Result<CycleRead, ApiError> {
+    let root = wire::account_in(customer)?;
+    let (shard, mut read) = wire::read_of(context, &root, freshness).await?;
     Arc::make_mut(&mut read.view).expand(&root)?;
-    let (cycles, instant) = (read.view.cycles(&root)?, caller::now(context));
-    let (open, now) = (cycles.open, cycles.calendar.local(instant));
-    let cycle = wire::cycle_in(&request.cycle)?.unwrap_or_else(|| cycles.calendar.cycle_of(now).max(open));
-    if cycle < open {
-        return Err(Refusal::new(
-            Reason::CycleClosed,
-            format!("cycle {cycle} is no longer open; request {open} or a later cycle"),
-        )
-        .into());
+    let (cycles, now) = (read.view.cycles(&root)?, caller::now(context));
+    let cycle = wire::cycle_in(cycle)?.unwrap_or_else(|| cycles.calendar.cycle_at(now).max(cycles.open));
+    if cycle < cycles.open {
+        let detail = format!("cycle {cycle} is no longer open; request {} or a later cycle", cycles.open);
+        return Err(Refusal::new(Reason::CycleClosed, detail).into());
+    }
+    let position = wire::position_out(shard, read.position, context.meta.state().epoch());
+    Ok(CycleRead { root, view: read.view, cycle, now, position })
+}
+
+async fn rate<T: Send + 'static>(
+    context: &Context,
+    source: billing::Source,
+    job: impl FnOnce(&billing::Source) -> Result<T, ApiError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let workers = workers::for_size(context.workers.as_ref(), source.size());
+    workers::run(workers, move || job(&source)).await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+fn broken(error: FoldError) -> ApiError {
+    ApiError::Broken { message: error.to_string() }
+}
+
+fn remainders(
+    source: &billing::Source,
+    request: &AllowanceRequest,
+    now: Timestamp,
+) -> Result<AllowanceReply, ApiError> {
+    let rater = &Rater::new(after(source.fold.input(), &source.earlier), now);
+    let user = AccountId::new(&request.account).ok().and_then(|account| rater.user(&account));
+    if user.is_none() && !request.account.is_empty() {
+        let detail = format!("this customer has no account '{:.128}'", request.account);
+        return Err(Refusal::new(Reason::NotFound, detail).into());
     }
 
-    let source = billing::source(context, &read.view, &root, cycle, FoldScope::Balances).await?;
-    let rows = workers::run(workers::for_size(context.workers.as_ref(), source.size()), move || {
-        let billing::Source { fold: source, earlier, .. } = source;
-        let (input, broken) =
-            (after(source.input(), &earlier), |error: FoldError| ApiError::Broken { message: error.to_string() });
-        let (bodies, grants) = fold_with_grants(&input).map_err(broken)?;
-        let mut rows = of_plans(&source, &grants, &request, now)?;
-        if !request.sku.is_empty() {
-            rows.extend(free_units(&source, &bodies, &request)?);
-        }
-        let clauses = source.contract.iter().flat_map(|own| &own.contract.clauses);
-        let at_close = Wallets::after(&input, &bodies);
-        if clauses.clone().any(|clause| at_close.left(clause).is_some()) {
-            let current = Wallets::at(&source, &earlier, instant).map_err(broken)?;
-            rows.extend(clauses.filter_map(|clause| balance(&source, [&current, &at_close], clause)));
-        }
-        Ok::<_, ApiError>(rows)
+    let (standing, sku) = (rater.standing(&[]).map_err(broken)?, source.fold.catalogue.sku_by_id(&request.sku));
+    let mut allowances =
+        Vec::from_iter(rater.allowances(&standing, user, sku).map(|units| allowance_row(rater, units)));
+    if !request.sku.is_empty() {
+        allowances.extend(free_units(&source.fold, &standing.bills, request)?);
+    }
+    if rater.funds().next().is_some() {
+        let wallets = [&rater.current_wallets().map_err(broken)?, &standing.wallets];
+        allowances.extend(rater.funds().map(|fund| fund_row(rater, fund, wallets.map(|wallets| wallets.left(fund.0)))));
+    }
+
+    let plans = rater.entitlements.plans.iter();
+    let plans = plans.filter(|(subscription, _)| user.is_none_or(|user| user.is_covered_by(&subscription.who)));
+    let plans = plans.map(|(subscription, phase)| CurrentPlan {
+        subscription: subscription.name().into(),
+        plan: phase.plan.name.to_string(),
+        status: phase.status.name().into(),
+        seats: phase.seats.to_string(),
+        account: subscription.who.account().to_string(),
     });
     Ok(AllowanceReply {
-        cycle: cycle.to_string(),
-        allowances: rows.await.map_err(|lost| ApiError::unavailable(lost.to_string()))??,
-        position: Some(wire::position_out(shard, read.position, context.meta.state().epoch())),
+        allowances,
+        plans: plans.collect(),
+        features: serde_json::to_string(&rater.entitlements.features(user)).expect("they are plain values"),
+        caps: cap_rows(rater, &standing, user),
+        ..AllowanceReply::default()
     })
 }
 
-/// What is left of each allowance, with all that was carried over. In the running cycle: what can be used `now`.
-fn of_plans(
-    source: &FoldSource,
-    grants: &GrantsLeft,
-    request: &AllowanceRequest,
-    now: Timestamp,
-) -> Result<Vec<AllowanceRow>, Refusal> {
-    let (catalogue, hierarchy, cycle) = (&source.catalogue, &source.hierarchy, source.cycle);
-    let unknown = || Refusal::new(Reason::NotFound, format!("this customer has no account '{:.128}'", request.account));
-    let account = Some(&request.account).filter(|own| !own.is_empty());
-    let account = account
-        .map(|own| AccountId::new(own).ok().and_then(|own| hierarchy.account(&own)).ok_or_else(unknown))
-        .transpose()?;
-    let covers = |subscription: &Subscription| {
-        account.is_none_or(|account| {
-            let (holder, payer) = (subscription.who.account(), hierarchy.payer_at(account, cycle));
-            match subscription.who.group() {
-                Some(group) => holder == payer && hierarchy.group_at(account, cycle) == Some(group),
-                None => [&account.id, payer, &hierarchy.root].contains(&holder),
-            }
+fn holds(view: &View, source: &FoldSource, account: &str, now: Timestamp) -> Result<Vec<UsageHold>, Refusal> {
+    let (catalogue, all) = (&source.catalogue, view.usage_holds(&source.hierarchy.root, now)?);
+    let listed = all.filter(|hold| account.is_empty() || hold.counter.account.as_str() == account).take(HOLDS_LISTED);
+    let mut holds = Vec::from_iter(listed.filter_map(|hold| {
+        let meter = catalogue.meter(catalogue.meter_by_id(hold.counter.meter.as_str())?);
+        Some(UsageHold {
+            account: hold.counter.account.to_string(),
+            source: hold.producer.to_string(),
+            id: hold.id.to_string(),
+            meter: meter.id.to_string(),
+            quantity: print_scaled(hold.value, meter.scale),
+            expires_ns: hold.expires.0,
         })
-    };
-    let plans = source.contract.iter().flat_map(|own| own.contract.plans());
-    let plans: BTreeMap<&ClauseId, &Subscription> = plans.map(|(plan, _)| (&plan.id, plan)).collect();
-    let own: BTreeSet<&ClauseId> = plans.values().filter(|plan| covers(plan)).map(|plan| &plan.id).collect();
-
-    let (sku, is_running) = (catalogue.sku_by_id(&request.sku), hierarchy.calendar.period(cycle).contains(now));
-    let mut sums: BTreeMap<_, (SkuIndex, i128, i128)> = BTreeMap::new();
-    for (grant, left) in grants.iter().filter(|(grant, _)| grant.is_shared || own.contains(&grant.subscription)) {
-        let usable = grant.usable.iter().filter(|(time, _)| !is_running || time.contains(now));
-        let Some(unit) = usable.flat_map(|(_, skus)| skus).find(|own| sku.is_none_or(|sku| sku == **own)) else {
-            continue;
-        };
-        let sum = sums.entry((&grant.subscription, &grant.name)).or_insert((*unit, 0, 0));
-        (sum.1, sum.2) = (sum.1.saturating_add(grant.units.0), sum.2.saturating_add(left.0));
-    }
-    let row = |((subscription, name), (sku, granted, left)): ((&ClauseId, &PriceId), _)| AllowanceRow {
-        kind: "allowance".into(),
-        id: name.to_string(),
-        unit: catalogue.sku(sku).unit.to_string(),
-        granted: Quantity(granted).to_string(),
-        left: Some(Quantity(left).to_string()),
-        subscription: plans.get(subscription).map_or(subscription.as_str(), |plan| plan.name()).to_owned(),
-        left_at_close: None,
-    };
-    Ok(sums.into_iter().map(row).collect())
+    }));
+    holds.sort_by_key(|hold| hold.expires_ns);
+    Ok(holds)
 }
 
 /// The free pools of a SKU, then the free units of its price: the order in which they are used.
@@ -164,27 +211,4 @@ fn free_units(
         },
     );
     Ok(rows.collect())
-}
-
-/// A credit or prepayment that is in force.
-fn balance(source: &FoldSource, wallets: [&Wallets; 2], clause: &Clause) -> Option<AllowanceRow> {
-    let (word, amount) = match &clause.mechanism {
-        Mechanism::Credit(credit) => ("credit", credit.amount),
-        Mechanism::Prepayment(prepayment) => ("prepayment", prepayment.amount),
-        _ => return None,
-    };
-    if !clause.is_active(source.cycle, &source.hierarchy.calendar) {
-        return None;
-    }
-    let currency = source.catalogue.currency;
-    let [left, left_at_close] = wallets.map(|wallets| Some(wallets.left(clause)?.digits(currency)));
-    Some(AllowanceRow {
-        kind: word.into(),
-        id: clause.id.to_string(),
-        unit: currency.to_string(),
-        granted: amount.digits(currency),
-        left,
-        left_at_close,
-        subscription: String::new(),
-    })
 }

@@ -1,6 +1,6 @@
 //! Calls that close cycles, and read, explain and export bills.
 
-mod allowance;
+pub(super) mod allowance;
 mod bill_run;
 pub mod bills;
 pub(super) mod close;

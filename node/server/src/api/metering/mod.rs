@@ -1,5 +1,6 @@
 //! Calls that record and query usage.
 
+pub(crate) mod authorizations;
 pub(super) mod counters;
 pub(super) mod dry_run;
 mod refusals;

@@ -150,11 +150,12 @@ impl Events for EventsService {
             }
             ("limit", Some(meter), Some(amount)) => WatchRule::Limit { meter, quantity: Quantity(amount.0) },
             ("budget", None, Some(amount)) => WatchRule::Budget { amount },
+            ("low_balance", None, Some(below)) => WatchRule::LowBalance { below },
             ("burst", None, floor) => WatchRule::Burst { floor: floor.unwrap_or(BURST_FLOOR) },
             _ => {
                 return Err(ApiError::invalid(
-                    "an alert rule's `kind` must be `limit` (requires `meter` and `amount`), `budget` (requires \
-                     `amount`) or `burst`",
+                    "an alert rule's `kind` must be `limit` (requires `meter` and `amount`), `budget` or \
+                     `low_balance` (both require `amount`), or `burst`",
                 )
                 .into());
             }
@@ -273,6 +274,7 @@ fn watch_out(watch: &Watch) -> Option<UsageWatch> {
         WatchRule::Limit { meter, quantity } => ("limit", meter.to_string(), quantity.to_string()),
         WatchRule::Budget { amount } => ("budget", String::new(), amount.to_string()),
         WatchRule::Burst { floor } => ("burst", String::new(), floor.to_string()),
+        WatchRule::LowBalance { below } => ("low_balance", String::new(), below.to_string()),
         WatchRule::Newcomer => return None,
     };
     let (cycle, percent) =

@@ -11,9 +11,11 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::Source;
+use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
+use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs;
@@ -163,7 +165,8 @@ async fn measure(
     // A budget also sees fees, which come without a record.
     let has_budget = watches.iter().any(|own| matches!(own.rule, WatchRule::Budget { .. }));
     let has_news = known != Some(records);
-    let needs_fold = has_budget || has_news;
+    let has_others = watches.iter().any(|watch| !matches!(watch.rule, WatchRule::LowBalance { .. }));
+    let needs_fold = has_budget || has_news && has_others;
     let money = if needs_fold { Some(money_of(context, view, &root, cycle, may_owe).await?) } else { None };
 
     let mut actions = Vec::new();
@@ -171,10 +174,12 @@ async fn measure(
         let value = match (&watch.rule, &money) {
             (WatchRule::Burst { .. }, Some([_, values])) if has_news => values.clone(),
             (WatchRule::Budget { .. } | WatchRule::Newcomer, Some([estimate, _])) => estimate.clone(),
+            (WatchRule::LowBalance { .. }, _) => balance_of(context, view, &root, cycle, now).await?,
             _ => continue,
         };
         let (reading, learns) = (Measurement { cycle, value }, matches!(watch.rule, WatchRule::Burst { .. }));
-        if learns || !watch.observe(&root, &reading, now).is_empty() {
+        let told = watch.told.clone();
+        if learns || !watch.observe(&root, &reading, now).is_empty() || watch.told != told {
             actions.push(SlotAction::Observe { root: root.clone(), name: watch.name, reading });
         }
     }
@@ -202,6 +207,26 @@ fn limits_passed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
         }
     }
     actions
+}
+
+/// The sum of the credits and prepayments that can still be used. Holds do not count.
+async fn balance_of(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+    now: Timestamp,
+) -> Result<MeasuredValue, String> {
+    let source = billing::source(context, view, root, cycle, FoldScope::Balances).await.map_err(|why| why.detail)?;
+    let measure = move || {
+        let rater = Rater::new(after(source.fold.input(), &source.earlier), now);
+        let (wallets, today) =
+            (rater.current_wallets().map_err(|error| error.to_string())?, source.fold.hierarchy.calendar.local(now));
+        let usable = rater.funds().filter(|(clause, _)| clause.days.iter().all(|days| days.contains(today)));
+        let left = usable.filter_map(|(clause, _)| wallets.left(clause)).map(|left| left.0).sum();
+        Ok(MeasuredValue::Balance(source.fold.catalogue.currency, Money(left)))
+    };
+    workers::run(context.workers.as_ref(), measure).await.map_err(|lost| lost.to_string())?
 }
 
 /// What a cycle costs so far, and what each account's services are worth at list prices.

@@ -17,20 +17,18 @@ use crate::routing::context::Context;
 /// A group is sent when no request has joined it for this long.
 const WAIT: Duration = Duration::from_millis(5);
 
-/// A request waits for others at most this many times.
-const WAITS_MAX: usize = 4;
-
 /// A larger request has log entries of its own.
 const SMALL_REQUEST_RECORDS: usize = 2_000;
 
 /// Sends the shares of one request, and returns a reply for each in the same order.
 pub(super) async fn send(context: &Arc<Context>, shares: Vec<(ShardId, Share)>) -> Vec<Reply> {
-    if shares.iter().map(|(_, share)| share.records.len()).sum::<usize>() > SMALL_REQUEST_RECORDS {
+    let records = shares.iter().map(|(_, share)| share.records.len()).sum();
+    if records > SMALL_REQUEST_RECORDS {
         let alone = shares.into_iter().map(|(shard, share)| async move { count(context, shard, &[share]).await });
         return join_all(alone).await.into_iter().flatten().collect();
     }
 
-    let (mut ticket, duty) = context.grouping.join(shares);
+    let (mut ticket, duty) = context.grouping.join(records, shares);
     match duty {
         Duty::Nothing => (),
         Duty::Watch(number) => drop(task::spawn(send_later(context.clone(), number))),
@@ -45,15 +43,7 @@ pub(super) async fn send(context: &Arc<Context>, shares: Vec<(ShardId, Share)>) 
 }
 
 async fn send_later(context: Arc<Context>, number: u64) {
-    let mut requests = 1;
-    for _ in 0..WAITS_MAX {
-        tokio::time::sleep(WAIT).await;
-        match context.grouping.requests(number) {
-            Some(now) if now > requests => requests = now,
-            _ => break,
-        }
-    }
-    if let Some(group) = context.grouping.close(number) {
+    if let Some(group) = context.grouping.close_when_quiet(number, WAIT).await {
         send_group(&context, group);
     }
 }

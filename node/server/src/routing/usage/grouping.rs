@@ -4,6 +4,7 @@
 //! never waits, and callers on 64 connections wait for each other.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckoner_intake::packing::Share;
@@ -17,19 +18,33 @@ use crate::base::error::ApiError;
 /// A group with this many records is complete.
 const GROUP_RECORDS: usize = 8_000;
 
+/// A request waits for others at most this many times.
+const WAITS_MAX: usize = 4;
+
 /// What a shard said about a share: the records that were not accepted on time, by position in their request.
 pub(super) type Reply = Result<(Vec<(u32, Verdict)>, Position), ApiError>;
 
 /// The shares for each shard, and where their replies go.
-pub(super) type Group = BTreeMap<ShardId, (Vec<Share>, Vec<oneshot::Sender<Reply>>)>;
+pub(super) type Group<S = Share, R = Reply> = BTreeMap<ShardId, (Vec<S>, Vec<oneshot::Sender<R>>)>;
 
 /// The group that this node is collecting.
-#[derive(Default)]
-pub struct RequestGroups(Mutex<GroupState>);
+pub struct RequestGroups<S = Share, R = Reply>(Mutex<GroupState<S, R>>);
 
-#[derive(Default)]
-struct GroupState {
-    open: Group,
+impl<S, R> Default for RequestGroups<S, R> {
+    fn default() -> Self {
+        Self(Mutex::new(GroupState {
+            open: Group::new(),
+            requests: 0,
+            records: 0,
+            number: 0,
+            in_flight: 0,
+            peaks: [0; 2],
+        }))
+    }
+}
+
+struct GroupState<S, R> {
+    open: Group<S, R>,
     requests: usize,
     records: usize,
     /// Counts the groups that were closed.
@@ -41,33 +56,37 @@ struct GroupState {
 }
 
 /// What the request that has just joined must do.
-pub(super) enum Duty {
+pub(super) enum Duty<S, R> {
     Nothing,
     /// It has opened the group with this number, and must close it if no other request does in time.
     Watch(u64),
     /// It has completed the group.
-    Send(Group),
+    Send(Group<S, R>),
 }
 
 /// A request in a group. It counts as in flight until this is dropped.
-pub(super) struct Ticket<'g> {
-    grouping: &'g RequestGroups,
+pub(super) struct Ticket<'g, S, R> {
+    grouping: &'g RequestGroups<S, R>,
     /// One for each share, in order.
-    pub replies: Vec<oneshot::Receiver<Reply>>,
+    pub replies: Vec<oneshot::Receiver<R>>,
 }
 
-impl Drop for Ticket<'_> {
+impl<S, R> Drop for Ticket<'_, S, R> {
     fn drop(&mut self) {
         self.grouping.0.lock().in_flight -= 1;
     }
 }
 
-impl RequestGroups {
-    /// Adds the shares of a request to the open group.
-    pub(super) fn join(&self, shares: Vec<(ShardId, Share)>) -> (Ticket<'_>, Duty) {
-        let (mut state, mut replies) = (self.0.lock(), Vec::with_capacity(shares.len()));
+impl<S, R> RequestGroups<S, R> {
+    /// Adds the shares of a request with so many records to the open group.
+    pub(super) fn join(
+        &self,
+        records: usize,
+        shares: impl IntoIterator<Item = (ShardId, S)>,
+    ) -> (Ticket<'_, S, R>, Duty<S, R>) {
+        let (mut state, mut replies) = (self.0.lock(), Vec::new());
+        state.records += records;
         for (shard, share) in shares {
-            state.records += share.records.len();
             let ((sender, reply), (shares, senders)) = (oneshot::channel(), state.open.entry(shard).or_default());
             shares.push(share);
             senders.push(sender);
@@ -86,21 +105,34 @@ impl RequestGroups {
         (Ticket { grouping: self, replies }, duty)
     }
 
+    /// Closes the group with this number when no request has joined it for a while, unless a request completes it.
+    pub(super) async fn close_when_quiet(&self, number: u64, wait: Duration) -> Option<Group<S, R>> {
+        let mut requests = 1;
+        for _ in 0..WAITS_MAX {
+            tokio::time::sleep(wait).await;
+            match self.requests(number) {
+                Some(now) if now > requests => requests = now,
+                _ => break,
+            }
+        }
+        self.close(number)
+    }
+
     /// How many requests the group with this number has, if it is still open.
-    pub(super) fn requests(&self, number: u64) -> Option<usize> {
+    fn requests(&self, number: u64) -> Option<usize> {
         let state = self.0.lock();
         (state.number == number).then_some(state.requests)
     }
 
     /// Closes the group with this number, if it is still open.
-    pub(super) fn close(&self, number: u64) -> Option<Group> {
+    fn close(&self, number: u64) -> Option<Group<S, R>> {
         let mut state = self.0.lock();
         (state.number == number).then(|| state.close())
     }
 }
 
-impl GroupState {
-    fn close(&mut self) -> Group {
+impl<S, R> GroupState<S, R> {
+    fn close(&mut self) -> Group<S, R> {
         (self.number, self.requests, self.records) = (self.number + 1, 0, 0);
         self.peaks = [0, self.peaks[0]];
         std::mem::take(&mut self.open)
@@ -111,9 +143,9 @@ impl GroupState {
 mod tests {
     use super::*;
 
-    fn join(grouping: &RequestGroups) -> (Ticket<'_>, String) {
+    fn join(grouping: &RequestGroups) -> (Ticket<'_, Share, Reply>, String) {
         let (ticket, duty) =
-            grouping.join(vec![(ShardId(1), Share { buffer: Default::default(), records: Vec::new() })]);
+            grouping.join(0, [(ShardId(1), Share { buffer: Default::default(), records: Vec::new() })]);
         let duty = match duty {
             Duty::Nothing => "wait".to_owned(),
             Duty::Watch(number) => format!("watch {number}"),

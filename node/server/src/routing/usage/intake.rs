@@ -121,6 +121,16 @@ impl<'a> Intake<'a> {
         producers
     }
 
+    /// The routed records instead of counting them, or the first rejection.
+    pub(crate) fn all_or_nothing(self) -> Result<Share, Refusal> {
+        for (at, verdict) in self.verdicts.into_iter().enumerate() {
+            if let Verdict::Refused(Refusal { reason, detail }) = verdict {
+                return Err(Refusal::new(reason, format!("event at index {at}: {detail}")));
+            }
+        }
+        Ok(Share { buffer: self.buffer, records: self.ready })
+    }
+
     /// Sends each record under a producer that belongs to its service.
     pub fn by_service(mut self) -> Intake<'a> {
         self.is_by_service = true;

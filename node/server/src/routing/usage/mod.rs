@@ -1,9 +1,10 @@
 //! Usage on its way to a shard's log: packed batches, and records with ids that this node routes and packs itself.
 
+pub(crate) mod authorizations;
 pub mod batch;
 mod dispatch;
 pub mod grouping;
 pub mod intake;
 pub mod route_cache;
-mod routes;
+pub(crate) mod routes;
 mod sealed_ids;

@@ -1,0 +1,5 @@
+//! The leader's part of authorizations: rounds, their sources and their replies.
+
+pub mod replies;
+pub mod rounds;
+pub mod sources;

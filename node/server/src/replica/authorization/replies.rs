@@ -1,0 +1,78 @@
+//! Writes decisions, balances and caps as the API reports them.
+
+use reckoner_sdk::proto::{AllowanceRow, AuthorizeReply};
+use reckoner_shard::base::money::{Money, Quantity};
+use reckoner_shard::billing::plan_terms::User;
+use reckoner_shard::contract::terms::{Clause, Mechanism};
+use reckoner_shard::machine::authorization::call::{AuthorizationCall, Denial};
+use reckoner_shard::machine::authorization::rater::{Rater, Remainder, Standing};
+use reckoner_shard::machine::authorization::round::Decision;
+use reckoner_shard::pricing::catalogue::SkuIndex;
+
+pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRow>>) -> AuthorizeReply {
+    // A caller who may not read balances sees these texts too, so they have no amounts.
+    let explained = decision.denial.as_ref().map(|denial| match denial {
+        Denial::Cap(cap) => ("cap", format!("the usage would exceed cap {cap}")),
+        Denial::Feature(account) => {
+            let feature = call.feature.as_deref().unwrap_or_default();
+            ("feature", format!("no running plan or contract gives account '{account}' the feature '{feature}'"))
+        }
+        Denial::Unpriced(id) => ("unpriced", format!("the usage of event '{id}' has no price for this customer")),
+        Denial::Dunning(level) => ("dunning", format!("the payer is at dunning level {level}")),
+        Denial::Ended => ("ended", format!("customer '{}' has ended", call.customer)),
+    });
+    let mut reply = AuthorizeReply::default();
+    (reply.reason, reply.detail) = explained.map(|(reason, detail)| (reason.to_owned(), detail)).unzip();
+    reply.cap = if let Some(Denial::Cap(cap)) = &decision.denial { Some(cap.to_string()) } else { None };
+    (reply.allowed, reply.expires_ns) = (decision.denial.is_none(), decision.expires.map(|time| time.0));
+    (reply.duplicate, reply.guaranteed, reply.left) =
+        (decision.is_duplicate, decision.is_guaranteed, decision.balances);
+    reply
+}
+
+/// Everything that is left for the account of a call.
+pub(super) fn left(rater: &Rater<'_>, standing: &Standing, call: &AuthorizationCall) -> Vec<AllowanceRow> {
+    let user = rater.user(&call.account);
+    let funds = rater.funds().map(|fund| fund_row(rater, fund, [standing.wallets.left(fund.0), None]));
+    let allowances = rater.allowances(standing, user, None).map(|allowance| allowance_row(rater, allowance));
+    funds.chain(allowances).chain(cap_rows(rater, standing, user)).collect()
+}
+
+/// A credit or a prepayment, with its balances now and at the close.
+pub fn fund_row(rater: &Rater<'_>, (clause, granted): (&Clause, Money), left: [Option<Money>; 2]) -> AllowanceRow {
+    let currency = rater.input().catalogue.currency;
+    let [left, left_at_close] = left.map(|amount| Some(amount?.digits(currency)));
+    AllowanceRow {
+        kind: if matches!(clause.mechanism, Mechanism::Credit(_)) { "credit" } else { "prepayment" }.into(),
+        id: clause.id.as_str().into(),
+        unit: currency.to_string(),
+        granted: granted.digits(currency),
+        left,
+        left_at_close,
+        subscription: String::new(),
+    }
+}
+
+pub fn allowance_row(rater: &Rater<'_>, (allowance, sku): (Remainder<'_, Quantity>, SkuIndex)) -> AllowanceRow {
+    row("allowance", &rater.input().catalogue.sku(sku).unit, allowance, |units| units.to_string())
+}
+
+pub fn cap_rows(rater: &Rater<'_>, standing: &Standing, user: Option<User<'_>>) -> Vec<AllowanceRow> {
+    let currency = rater.input().catalogue.currency;
+    Vec::from_iter(rater.caps(standing, user).map(|(cap, is_unfunded)| {
+        let kind = if is_unfunded { "unfunded_cap" } else { "spend_cap" };
+        row(kind, currency.as_str(), cap, |amount| amount.digits(currency))
+    }))
+}
+
+fn row<T>(kind: &str, unit: &str, remainder: Remainder<'_, T>, print: impl Fn(T) -> String) -> AllowanceRow {
+    AllowanceRow {
+        kind: kind.into(),
+        id: remainder.id.into(),
+        unit: unit.into(),
+        granted: print(remainder.granted),
+        left: Some(print(remainder.left)),
+        subscription: remainder.subscription.into(),
+        left_at_close: None,
+    }
+}

@@ -1,0 +1,116 @@
+//! The plans, features and caps that a customer has at one time.
+
+use std::collections::BTreeMap;
+
+use crate::account::tree::Hierarchy;
+use crate::base::id::AccountId;
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::plans::plan_terms::User;
+use crate::contract::subscription::{Subscriber, Subscription};
+use crate::contract::terms::Contract;
+use crate::contract::timeline::{Phase, PhaseStatus, timeline};
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::entitlements::cap::{Cap, Entitlements};
+use crate::pricing::entitlements::document::FeatureValue;
+use crate::pricing::pool::SplitKey;
+
+#[derive(Default)]
+pub struct CurrentEntitlements<'a> {
+    /// The subscriptions that have started and not ended.
+    pub plans: Vec<(&'a Subscription, Phase<'a>)>,
+    pub(crate) caps: Vec<CurrentCap<'a>>,
+    of_contract: Option<&'a Entitlements>,
+}
+
+/// A cap of the contract, or of one subscription.
+#[derive(Clone, Copy)]
+pub(crate) struct CurrentCap<'a> {
+    pub cap: &'a Cap,
+    pub subscription: Option<&'a Subscription>,
+}
+
+impl<'a> CurrentEntitlements<'a> {
+    /// The entitlements at the moment of the cycle that is closest to `now`.
+    pub(crate) fn at(
+        (contract, catalogue, hierarchy): (Option<&'a Contract>, &'a Catalogue, &Hierarchy),
+        cycle: CycleId,
+        now: Timestamp,
+    ) -> Self {
+        let Some(contract) = contract.filter(|contract| contract.is_in_force(cycle)) else { return Self::default() };
+        let (calendar, of_contract) = (&hierarchy.calendar, contract.entitlements.as_deref());
+        let period = calendar.period(cycle);
+        let time = calendar.local(now).clamp(period.from, Timestamp(period.until.0 - 1));
+        let plans = Vec::from_iter(contract.plans().filter_map(|(subscription, plan)| {
+            let account = hierarchy.account(subscription.who.account())?;
+            contract.spans_in(subscription, account, hierarchy, cycle).iter().find(|span| span.contains(time))?;
+            let phases = timeline(plan, &subscription.span, catalogue, calendar);
+            Some((subscription, phases.into_iter().find(|phase| phase.span.contains(time))?))
+        }));
+
+        // A paused plan keeps its caps. Otherwise a pause would allow unlimited usage at list prices.
+        let negotiated = of_contract.map_or(&[][..], |entitlements| &entitlements.caps);
+        let mut caps = Vec::from_iter(negotiated.iter().map(|cap| CurrentCap { cap, subscription: None }));
+        for (subscription, phase) in &plans {
+            let of_plan = phase.plan.entitlements.iter().flat_map(|entitlements| &entitlements.caps);
+            let kept = of_plan.filter(|cap| negotiated.iter().all(|other| other.id != cap.id));
+            caps.extend(kept.map(|cap| CurrentCap { cap, subscription: Some(subscription) }));
+        }
+        CurrentEntitlements { plans, caps, of_contract }
+    }
+
+    /// The features of one account, or of all accounts together.
+    pub fn features(&self, user: Option<User<'_>>) -> BTreeMap<&'a str, FeatureValue> {
+        let running = self.plans.iter().filter(|(subscription, phase)| {
+            phase.status != PhaseStatus::Paused && user.is_none_or(|user| user.is_covered_by(&subscription.who))
+        });
+        let mut features = BTreeMap::new();
+        for (name, value) in running.flat_map(|(_, phase)| &phase.plan.entitlements).flat_map(|plan| &plan.features) {
+            let highest = features.entry(name.as_str()).or_insert(*value);
+            *highest = std::cmp::max_by_key(*highest, *value, |value| value.rank());
+        }
+        let negotiated = self.of_contract.into_iter().flat_map(|contract| &contract.features);
+        features.extend(negotiated.map(|(name, value)| (name.as_str(), *value)));
+        features
+    }
+}
+
+impl CurrentCap<'_> {
+    pub fn applies_to(&self, user: User<'_>) -> bool {
+        let group = user.group.map_or("", |group| group.as_str());
+        self.subscription.is_none_or(|subscription| user.is_covered_by(&subscription.who))
+            && self.cap.matches_member(user.account.as_str(), group, user.payer.as_str())
+    }
+
+    /// The smallest part of the hierarchy that its scope or its subscriber selects by.
+    pub fn level(&self, hierarchy: &Hierarchy) -> SplitKey {
+        self.cap.level().max(self.subscriber_level(hierarchy))
+    }
+
+    pub fn subscriber_level(&self, hierarchy: &Hierarchy) -> SplitKey {
+        match self.subscription.map(|subscription| &subscription.who) {
+            Some(Subscriber::Group(..)) => SplitKey::Group,
+            None => SplitKey::Customer,
+            Some(Subscriber::Account(account)) if *account == hierarchy.root => SplitKey::Customer,
+            Some(Subscriber::Account(account)) if hierarchy.payers().contains(account) => SplitKey::Payer,
+            Some(Subscriber::Account(_)) => SplitKey::Account,
+        }
+    }
+}
+
+impl<'u> User<'u> {
+    /// `None` if the hierarchy lacks the account.
+    #[doc(hidden)]
+    pub fn of(hierarchy: &'u Hierarchy, account: &AccountId, cycle: CycleId) -> Option<User<'u>> {
+        let account = hierarchy.account(account)?;
+        let (group, payer) = (hierarchy.group_at(account, cycle), hierarchy.payer_at(account, cycle));
+        Some(User { account: &account.id, group, payer, root: &hierarchy.root })
+    }
+
+    #[doc(hidden)]
+    pub fn is_covered_by(&self, subscriber: &Subscriber) -> bool {
+        match subscriber {
+            Subscriber::Group(payer, group) => payer == self.payer && Some(group) == self.group,
+            Subscriber::Account(account) => [self.account, self.payer, self.root].contains(&account),
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Applies the commands that store and release holds. The entry that counts a record settles its hold.
+
+use std::sync::Arc;
+
+use super::change::{HoldAction, HoldChange};
+use super::holds::{HOLDS_PER_SLOT_MAX, Hold, HoldTable, UnheldRecords};
+use crate::base::id::{AccountId, NAME_BYTES_MAX, Slot};
+use crate::base::refusal::{Reason, Refusal};
+use crate::machine::command::{Done, Effect, SegmentVerdict, UsageNotes, Verdict};
+use crate::machine::metering::ingest::check_leaving;
+use crate::machine::state::{LiveSlot, State, unknown_root};
+use crate::placement::slot_of;
+use crate::usage::id_runs::IdFindings;
+use crate::usage::ids::key_of;
+use crate::usage::segment::Batch;
+
+/// The expired holds that a command removes, in addition to one for each new hold.
+const EXPIRED_PER_COMMAND: usize = 1_000;
+
+impl State {
+    pub(in crate::machine) fn change_holds(
+        &mut self,
+        change: &HoldChange,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let (live, customer) = self.live_customer(&change.root)?;
+        let (slot, table, now) = (live.data.slot, live.data.holds.as_deref(), self.stamp);
+        match &change.action {
+            HoldAction::Release { id, .. } if id.len() > NAME_BYTES_MAX => Ok(Done::Unchanged),
+            HoldAction::Release { producer, id } => {
+                let key = (customer, key_of(producer.as_str(), customer, id.as_bytes()));
+                if table.and_then(|table| table.get(&key, now)).is_none() {
+                    return Ok(Done::Unchanged);
+                }
+                self.holds_mut(slot).remove(&key);
+                Ok(Done::Changed)
+            }
+            HoldAction::Authorize { number, holds, usage, searched } => {
+                if number.is_some_and(|seen| seen != table.map_or(0, |table| table.number(customer))) {
+                    let detail = "another authorization of this customer was stored first; try again";
+                    return Err(Refusal::new(Reason::OutOfOrder, detail));
+                }
+                self.check_round(live, holds, (usage, *searched))?;
+
+                // A record can overtake its hold, which nothing would settle then.
+                let is_counted =
+                    |key| live.data.deduplication.recent.find(&live.deduplication_index.recent, key).is_some();
+                let keyed = holds.iter().map(|hold| (hold.key(customer), hold));
+                let holds = Vec::from_iter(keyed.filter(|(key, _)| !is_counted(key.1)));
+                let table = self.holds_mut(slot);
+                table.raise_number(customer);
+                table.remove_expired(now, EXPIRED_PER_COMMAND + holds.len());
+                holds.into_iter().for_each(|(key, hold)| table.insert(key, Arc::new(hold.clone())));
+                Ok(Done::Authorized(self.count_authorized(usage, *searched, effects)))
+            }
+        }
+    }
+
+    /// The records that were counted without enough of a hold since the previous call.
+    #[doc(hidden)]
+    pub fn take_unheld_records(&mut self) -> UnheldRecords {
+        std::mem::take(&mut self.unheld)
+    }
+
+    pub(super) fn live_customer(&self, root: &AccountId) -> Result<(&LiveSlot, u32), Refusal> {
+        let slot = slot_of(root.as_str());
+        self.check_owned(slot)?;
+        let live = self.slots[usize::from(slot.0)].as_deref().ok_or_else(|| unknown_root(root))?;
+        let customer = live.data.root_number(root)?;
+        live.data.roots[customer].check_not_halted()?;
+        Ok((live, customer))
+    }
+
+    /// Finds everything that calls for a retry before anything changes, so that no call is counted in part.
+    fn check_round(&self, live: &LiveSlot, holds: &[Hold], (usage, searched): (&[u8], u64)) -> Result<(), Refusal> {
+        let segments = if usage.is_empty() { Vec::new() } else { Batch::read(usage)?.segments };
+        if !holds.iter().all(Hold::is_valid) || segments.iter().any(|segment| segment.slot != live.data.slot) {
+            return Err(Refusal::new(Reason::Malformed, "the authorization has an invalid hold or record"));
+        }
+        if live.data.holds.as_ref().is_some_and(|table| !table.has_room(holds.len(), self.stamp)) {
+            let detail = format!(
+                "the customer's slot (data partition) has reached the limit of {HOLDS_PER_SLOT_MAX} holds; settle or \
+                 release holds, or use a shorter `ttl`"
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        segments.iter().try_for_each(|segment| {
+            check_leaving(&live.data, segment)?;
+            self.check_searched(live, segment, searched)
+        })
+    }
+
+    /// Returns the rejected records by position.
+    fn count_authorized(&mut self, usage: &[u8], searched: u64, effects: &mut Vec<Effect>) -> Vec<(u32, Refusal)> {
+        if usage.is_empty() {
+            return Vec::new();
+        }
+        let findings = IdFindings { searched, ..IdFindings::default() };
+        let unheld = self.unheld;
+        let verdict = self.ingest(usage, &UsageNotes { findings, only: Vec::new(), is_brief: true }, effects);
+        self.unheld = unheld;
+        let rejection = |mut segment: SegmentVerdict| match segment.ranges.pop().map(|range| range.verdict) {
+            Some(Verdict::Refused(refusal)) => Some((segment.at, refusal)),
+            _ => Some((segment.at, segment.whole?)),
+        };
+        verdict.segments.into_iter().filter_map(rejection).collect()
+    }
+
+    fn holds_mut(&mut self, slot: Slot) -> &mut HoldTable {
+        let live = self.slots[usize::from(slot.0)].as_mut().expect("the slot has the customer");
+        live.thaw();
+        Arc::make_mut(live.data.holds.get_or_insert_default())
+    }
+}

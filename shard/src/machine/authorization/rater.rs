@@ -1,0 +1,191 @@
+//! Rates one open cycle several times, with different pending usage, and reads balances and caps off the bills.
+
+use std::collections::BTreeMap;
+
+use crate::base::id::AccountId;
+use crate::base::money::{Money, Quantity};
+use crate::base::time::Timestamp;
+use crate::billing::body::bill::BillBody;
+use crate::billing::fold::ExpandedTerms;
+use crate::billing::fold_memory::FoldMemory;
+use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::plans::grants::Grant;
+use crate::billing::plans::plan_terms::User;
+use crate::billing::standing::cap_totals::{CapTotal, cap_totals};
+use crate::billing::standing::entitlements::CurrentEntitlements;
+use crate::billing::standing::merging::{merge_accounts, tolerance};
+use crate::contract::terms::{Clause, Mechanism};
+use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
+use crate::machine::invoicing::wallets::Wallets;
+use crate::pricing::catalogue::SkuIndex;
+
+/// Merging fewer counters than this saves nothing.
+pub const MERGED_COUNTERS_MIN: usize = 256;
+
+pub struct Rater<'a> {
+    /// Without its counters.
+    pub(super) input: FoldInput<'a>,
+    pub(super) counters: Vec<Counter<'a>>,
+    pub(super) merged: Option<Vec<Counter<'a>>>,
+    pub(super) now: Timestamp,
+    terms: ExpandedTerms<'a>,
+    pub entitlements: CurrentEntitlements<'a>,
+}
+
+/// A cycle as it would close without further usage.
+pub struct Standing {
+    pub bills: Vec<BillBody>,
+    pub wallets: Wallets,
+    grants_left: Vec<Quantity>,
+    pub(super) caps: Vec<CapTotal>,
+}
+
+/// The remainder of a plan's allowance or of a cap.
+pub struct Remainder<'r, T> {
+    pub id: &'r str,
+    /// Empty for a contract's cap.
+    pub subscription: &'r str,
+    pub granted: T,
+    pub left: T,
+}
+
+impl FoldSource {
+    #[doc(hidden)]
+    pub fn has_caps(&self, now: Timestamp) -> bool {
+        let contract = self.contract.as_ref().map(|rated| &*rated.contract);
+        !CurrentEntitlements::at((contract, &self.catalogue, &self.hierarchy), self.cycle, now).caps.is_empty()
+    }
+}
+
+impl<'a> Rater<'a> {
+    pub fn new(mut input: FoldInput<'a>, now: Timestamp) -> Rater<'a> {
+        let entitlements =
+            CurrentEntitlements::at((input.contract, input.catalogue, input.hierarchy), input.cycle, now);
+        let (terms, counters) = (ExpandedTerms::of(&input), std::mem::take(&mut input.counters));
+        Rater { input, counters, merged: None, now, terms, entitlements }
+    }
+
+    /// Merges accounts if there are at least `min` counters. Amounts can then be off in their last digits.
+    pub fn merging(mut self, min: usize) -> Rater<'a> {
+        if self.counters.len() >= min {
+            self.merged = merge_accounts(&self.input, self.counters.iter().copied(), &self.entitlements.caps);
+        }
+        self
+    }
+
+    pub fn input(&self) -> &FoldInput<'a> {
+        &self.input
+    }
+
+    pub fn user(&self, account: &AccountId) -> Option<User<'a>> {
+        User::of(self.input.hierarchy, account, self.input.cycle)
+    }
+
+    /// The standing with some further usage.
+    pub fn standing(&self, pending: &[FoldCounter]) -> Result<Standing, FoldError> {
+        let rate = |counters: &[Counter<'a>]| {
+            let counters = counters.iter().copied().chain(pending.iter().map(FoldCounter::borrowed)).collect();
+            let input = FoldInput { counters, ..self.input.clone() };
+            let standing = self.rate(&input)?;
+            let bills = (&standing.bills[..], &self.used_up_credits(&standing)[..]);
+            let caps = cap_totals((&input, &self.terms.plans, self.now), &self.entitlements.caps, bills);
+            Ok(Standing { caps, ..standing })
+        };
+        let is_decisive = |standing: &Standing| {
+            let mut caps = self.entitlements.caps.iter().zip(&standing.caps);
+            let tolerance = tolerance(self.counters.len()).0;
+            self.used_up_credits(standing).is_empty()
+                && caps.all(|(current, total)| {
+                    total.amount.is_zero() || (total.amount.0 - current.cap.limit.0).abs() > tolerance
+                })
+        };
+        self.merged
+            .as_ref()
+            .and_then(|merged| rate(merged).ok())
+            .filter(is_decisive)
+            .map_or_else(|| rate(&self.counters), Ok)
+    }
+
+    /// The balances after an interim bill now. Renewals and minimums that are not due yet do not count.
+    pub fn current_wallets(&self) -> Result<Wallets, FoldError> {
+        Ok(self.rate(&self.interim_input(&self.counters))?.wallets)
+    }
+
+    /// The credits and prepayments of the cycle.
+    pub fn funds(&self) -> impl Iterator<Item = (&'a Clause, Money)> {
+        let clauses = self.input.contract.into_iter().flat_map(|contract| &contract.clauses);
+        let funds = clauses.filter_map(|clause| match &clause.mechanism {
+            Mechanism::Credit(credit) => Some((clause, credit.amount)),
+            Mechanism::Prepayment(prepayment) => Some((clause, prepayment.amount)),
+            _ => None,
+        });
+        funds.filter(|(clause, _)| clause.is_active(self.input.cycle, &self.input.hierarchy.calendar))
+    }
+
+    /// The caps that apply to an account, or all. Each comes with whether it limits only unfunded charges.
+    pub fn caps(
+        &self,
+        standing: &Standing,
+        user: Option<User<'_>>,
+    ) -> impl Iterator<Item = (Remainder<'a, Money>, bool)> {
+        let caps = self.entitlements.caps.iter().zip(&standing.caps);
+        caps.filter(move |(current, _)| user.is_none_or(|user| current.applies_to(user))).map(|(current, total)| {
+            let (cap, subscription) = (current.cap, current.subscription.map_or("", |plan| plan.name()));
+            let left = Money((cap.limit.0 - total.amount.0).max(0));
+            (Remainder { id: cap.id.as_str(), subscription, granted: cap.limit, left }, cap.is_unfunded)
+        })
+    }
+
+    /// The allowances that an account can use for a SKU, or all, with the units that were carried over. In the running
+    /// cycle, only those that can be used now. Each comes with one of its SKUs.
+    pub fn allowances(
+        &self,
+        standing: &Standing,
+        user: Option<User<'_>>,
+        sku: Option<SkuIndex>,
+    ) -> impl Iterator<Item = (Remainder<'_, Quantity>, SkuIndex)> {
+        let plans = self.input.contract.into_iter().flat_map(|contract| contract.plans());
+        let plans = BTreeMap::from_iter(plans.map(|(subscription, _)| (&subscription.id, subscription)));
+        let is_open = |grant: &Grant| {
+            grant.is_shared || user.is_none_or(|user| user.is_covered_by(&plans[&grant.subscription].who))
+        };
+        let now = self.input.hierarchy.calendar.local(self.now);
+        let is_running = self.input.period().contains(now);
+
+        let mut sums = BTreeMap::new();
+        for (grant, left) in
+            self.terms.plans.grants.iter().zip(&standing.grants_left).filter(|(grant, _)| is_open(grant))
+        {
+            let usable = grant.usable.iter().filter(|(time, _)| !is_running || time.contains(now));
+            let Some(unit) = usable.flat_map(|(_, skus)| skus).find(|usable| sku.is_none_or(|sku| sku == **usable))
+            else {
+                continue;
+            };
+            let (id, subscription) = (grant.name.as_str(), plans[&grant.subscription].name());
+            let empty = Remainder { id, subscription, granted: Quantity::ZERO, left: Quantity::ZERO };
+            let (sum, _) = sums.entry((&grant.subscription, &grant.name)).or_insert((empty, *unit));
+            (sum.granted.0, sum.left.0) =
+                (sum.granted.0.saturating_add(grant.units.0), sum.left.0.saturating_add(left.0));
+        }
+        sums.into_values()
+    }
+
+    pub(super) fn interim_input(&self, counters: &[Counter<'a>]) -> FoldInput<'a> {
+        FoldInput { counters: counters.to_vec(), interim: true, until: self.now, ..self.input.clone() }
+    }
+
+    /// A standing without the totals of its caps.
+    pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<Standing, FoldError> {
+        let (bills, grants_left) = self.terms.fold(input, &mut FoldMemory::default())?;
+        Ok(Standing { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
+    }
+
+    /// The credits that run out in this cycle.
+    pub(super) fn used_up_credits(&self, standing: &Standing) -> Vec<&'a Clause> {
+        let credits =
+            self.funds().map(|(clause, _)| clause).filter(|clause| matches!(clause.mechanism, Mechanism::Credit(_)));
+        let lines = || standing.bills.iter().flat_map(|bill| &bill.balances);
+        let is_drawn = |credit: &Clause| lines().any(|posting| credit.amount_of(&posting.key).is_some());
+        credits.filter(|credit| is_drawn(credit) && standing.wallets.left(credit) == Some(Money::ZERO)).collect()
+    }
+}

@@ -1,0 +1,248 @@
+//! The checks of a call that need no rating: whether its records could be counted, are new and have a price, and
+//! whether the customer may be served at all. They read the live state, which alone can look up record ids.
+
+use std::sync::Arc;
+
+use super::call::{AuthorizationCall, Denial, ExpectedRecord, TIME_TOLERANCE};
+use super::holds::{HeldCounter, Hold};
+use crate::base::id::{AccountId, Slot};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
+use crate::base::wide::power_of_ten;
+use crate::books::payer::PackedPayer;
+use crate::machine::metering::counting::is_late;
+use crate::machine::metering::early_attributes::definition_of;
+use crate::machine::metering::record::content_hash;
+use crate::machine::metering::sealing::IdSearch;
+use crate::machine::metering::target::unknown_account;
+use crate::machine::state::{LiveSlot, State, governing, newest};
+use crate::pricing::catalogue::{Catalogue, Meter, MeterError, counted_of};
+use crate::pricing::document::Aggregation;
+use crate::usage::counter::add;
+use crate::usage::id_runs::{IdFindings, IdProbe, run_key, second_of};
+use crate::usage::ids::{IdEntry, id_owner, producer_hash};
+use crate::usage::series::{dimensions_hash, series_hash};
+
+/// The shortest bucket of any meter.
+const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;
+
+/// The calls of one customer after screening.
+pub struct Screening {
+    pub(super) slot: Slot,
+    /// The customer's authorization number.
+    pub(super) number: u64,
+    pub(super) calls: Vec<Result<ScreenedCall, Refusal>>,
+    /// The records whose ids could be on disk.
+    pub search: IdSearch,
+}
+
+pub(super) struct ScreenedCall {
+    pub denial: Option<Denial>,
+    pub records: Vec<ScreenedRecord>,
+}
+
+pub(super) struct ScreenedRecord {
+    pub key: [u64; 2],
+    pub hold: Hold,
+    pub earlier: Option<EarlierRecord>,
+    /// Applies only if the record is new.
+    pub refusal: Option<Refusal>,
+}
+
+/// A record with the same id.
+#[derive(Clone, Copy)]
+pub(super) struct EarlierRecord {
+    pub hashes: (u32, u32),
+    /// `None` if it is counted.
+    pub expires: Option<Timestamp>,
+}
+
+struct Screener<'s> {
+    state: &'s State,
+    live: &'s LiveSlot,
+    customer: u32,
+    now: Timestamp,
+}
+
+impl From<IdEntry> for EarlierRecord {
+    fn from(entry: IdEntry) -> Self {
+        EarlierRecord { hashes: (entry.series, entry.content), expires: None }
+    }
+}
+
+impl State {
+    /// Screens some calls of one customer. The round must use a view of the same state.
+    #[doc(hidden)]
+    pub fn screen(&self, root: &AccountId, calls: &[AuthorizationCall], now: Timestamp) -> Result<Screening, Refusal> {
+        let (live, customer) = self.live_customer(root)?;
+        let (screener, mut probes) = (Screener { state: self, live, customer, now }, Vec::new());
+        let calls = calls.iter().map(|call| screener.call(call, &mut probes)).collect();
+        probes.sort_unstable();
+        let search = IdSearch { probes, runs: self.id_runs.clone(), unsearched: Vec::new() };
+        let number = live.data.holds.as_ref().map_or(0, |table| table.number(customer));
+        Ok(Screening { slot: live.data.slot, number, calls, search })
+    }
+}
+
+impl Screening {
+    /// Adds the result of its `search`.
+    pub fn add_findings(&mut self, findings: &IdFindings) {
+        for record in self.calls.iter_mut().flatten().flat_map(|call| &mut call.records) {
+            let key = run_key(self.slot, record.key);
+            record.earlier = findings.find(key).map(EarlierRecord::from).or(record.earlier);
+            if findings.unreadable.binary_search(&key).is_ok() {
+                let detail = "a damaged file of record ids prevents the check for duplicates; use the current time";
+                record.refusal = Some(Refusal::new(Reason::IdTooOld, detail));
+            }
+        }
+    }
+}
+
+impl<'s> Screener<'s> {
+    fn call(&self, call: &AuthorizationCall, probes: &mut Vec<IdProbe>) -> Result<ScreenedCall, Refusal> {
+        let root = &self.live.data.roots[self.customer];
+        let expires = Timestamp(self.now.0 + i64::from(call.ttl_seconds.unwrap_or_default()) * SECOND);
+        let records = call.records.iter().map(|record| self.record(record, expires, probes));
+        let records = records.collect::<Result<Vec<_>, _>>()?;
+        if records.is_empty() {
+            self.check_member(&call.account, self.now)?;
+        }
+        let denial = match root.settings().and_then(|hierarchy| hierarchy.end_reached(self.now)) {
+            Some(_) => Some(Denial::Ended),
+            None => self.dunning_denial(call)?,
+        };
+        Ok(ScreenedCall { denial, records })
+    }
+
+    fn record(
+        &self,
+        record: &ExpectedRecord,
+        expires: Timestamp,
+        probes: &mut Vec<IdProbe>,
+    ) -> Result<ScreenedRecord, Refusal> {
+        let (LiveSlot { data, deduplication_index: index, .. }, producer) = (self.live, record.producer.as_str());
+        self.check_member(&record.account, record.start)?;
+        data.deduplication.check_kind(data.deduplication.producer(index, producer), producer, true)?;
+        let cycle = data.roots[self.customer].calendar().cycle_at(record.start);
+        let refusal = self.check_time(record, cycle).err();
+        let meter = self.meter(record, cycle).map_err(|unknown| refusal.clone().unwrap_or(unknown))?;
+        let hold = hold_for(record, meter, expires)?;
+
+        let (key, recent, second) = (hold.key(self.customer), &data.deduplication.recent, second_of(record.start));
+        let held = data.holds.as_ref().and_then(|table| table.get(&key, self.now));
+        let held = held.map(|hold| EarlierRecord { hashes: hold.hashes, expires: Some(hold.expires) });
+        let earlier = held.or_else(|| recent.find(&index.recent, key.1).map(EarlierRecord::from));
+        let sealed = recent.sealed(&index.recent, id_owner(producer_hash(producer), self.customer));
+        if earlier.is_none() && sealed.is_some_and(|mark| second <= mark.until) {
+            probes.push(IdProbe { slot: data.slot, second, key: run_key(data.slot, key.1) });
+        }
+        Ok(ScreenedRecord { key: key.1, hold, earlier, refusal })
+    }
+
+    fn check_member(&self, account: &AccountId, at: Timestamp) -> Result<(), Refusal> {
+        let root = &self.live.data.roots[self.customer];
+        let is_member = match root.own_hierarchy() {
+            Some(hierarchy) => hierarchy.account(account).is_some_and(|account| account.is_member_at(at)),
+            None => account == root.name(),
+        };
+        is_member.then_some(()).ok_or_else(|| unknown_account(account.as_str(), self.live.data.slot))
+    }
+
+    fn check_time(&self, ExpectedRecord { id, start, .. }: &ExpectedRecord, cycle: CycleId) -> Result<(), Refusal> {
+        if (start.0 - self.now.0).abs() > TIME_TOLERANCE {
+            let detail = format!(
+                "event '{id}' is dated {start}, more than five minutes from the cluster's time, {}; authorize with the \
+                 current time, and report past usage without authorization",
+                self.now
+            );
+            return Err(Refusal::new(if *start < self.now { Reason::TooEarly } else { Reason::TooFarAhead }, detail));
+        }
+        if is_late(&self.live.data.roots[self.customer], cycle.ordinal(), *start, self.now.cycle().ordinal())? {
+            let detail = format!("event '{id}' is dated in cycle {cycle}, which is closed; use the current time");
+            return Err(Refusal::new(Reason::CycleClosed, detail));
+        }
+        Ok(())
+    }
+
+    /// The customer's catalogue in a cycle, or else its newest one.
+    fn catalogue(&self, cycle: Option<CycleId>) -> Result<&'s Catalogue, Refusal> {
+        let (data, root) = (&self.live.data, &self.live.data.roots[self.customer]);
+        let versions = &self.state.catalogues[&data.catalogues[usize::from(root.catalogue())]];
+        let version = cycle.and_then(|cycle| governing(versions, root.name(), cycle));
+        let compiled = version
+            .or_else(|| newest(versions, root.name()))
+            .and_then(|version| self.state.compiled.get(&version.hash));
+        let missing = || Refusal::new(Reason::CatalogueChanging, "the catalogue is still being loaded; try again");
+        compiled.map(Arc::as_ref).ok_or_else(missing)
+    }
+
+    /// A record may have the attributes of a later meter version, as when it is counted.
+    fn meter(&self, record: &ExpectedRecord, cycle: CycleId) -> Result<&'s Meter, Refusal> {
+        let (latest, current, usage) = (self.catalogue(None)?, self.catalogue(Some(cycle))?, &record.dimensions);
+        let found =
+            latest.meter_of(&usage.service, &usage.usage_type, &usage.operation, &usage.region, &usage.attributes);
+        let found = found
+            .and_then(|index| current.meter_by_id(latest.meter(index).id.as_str()).ok_or(MeterError::UnknownMeter));
+        found.map(|index| current.meter(index)).map_err(|error| {
+            let reason =
+                if error == MeterError::UnknownMeter { Reason::UnknownMeter } else { Reason::UnknownAttribute };
+            Refusal::new(reason, format!("event '{}' in cycle {cycle}: {error}", record.id))
+        })
+    }
+
+    /// A level with `deny` also denies at all later levels.
+    fn dunning_denial(&self, call: &AuthorizationCall) -> Result<Option<Denial>, Refusal> {
+        let (data, policies) = (&self.live.data, &self.catalogue(Some(self.now.cycle()))?.terms);
+        if !policies.iter().flat_map(|policy| &policy.steps).any(|level| level.deny) {
+            return Ok(None);
+        }
+        let root = &data.roots[self.customer];
+        let cycle = root.calendar().cycle_at(self.now);
+        Ok(call.accounts().find_map(|account| {
+            let payer =
+                root.own_hierarchy().and_then(|hierarchy| hierarchy.payer_of(account, cycle)).unwrap_or(account);
+            let books = data.books.payer(&(self.customer, payer.clone())).map(PackedPayer::unpack)?;
+            let mut denying = books.terms_of(policies).steps.iter().skip_while(|level| !level.deny);
+            denying.find(|level| level.id == books.step()).map(|level| Denial::Dunning(level.id.clone()))
+        }))
+    }
+}
+
+fn hold_for(record: &ExpectedRecord, meter: &Meter, expires: Timestamp) -> Result<Hold, Refusal> {
+    let ExpectedRecord { quantity, amount, start, .. } = *record;
+    let is_plain = !(meter.spreads || meter.keeps_records || meter.is_signed) && meter.scale == record.scale;
+    let size = counted_of(meter.of_amount, meter.id.as_str(), quantity, amount)?;
+    let value = match meter.aggregation {
+        Aggregation::Sum if is_plain => size,
+        Aggregation::Count if is_plain => power_of_ten(meter.scale),
+        _ => {
+            let detail = format!(
+                "meter {} cannot be authorized, because it is not a `sum` or `count` meter, or is signed, spreads or \
+                 keeps records; report its usage without authorization",
+                meter.id
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+    };
+    if size <= 0 {
+        let detail = format!("event '{}' is not above zero; authorize the highest quantity that you expect", record.id);
+        return Err(Refusal::new(Reason::InvalidValue, detail));
+    }
+
+    let (rules, mut dimensions) = (meter.each_record.as_deref(), record.dimensions.clone());
+    if !dimensions.attributes.iter().all(|(name, _)| meter.takes(name)) {
+        Arc::make_mut(&mut dimensions).attributes.retain(|(name, _)| meter.takes(name));
+    }
+    let series = series_hash(record.account.as_str(), dimensions_hash(&definition_of(&dimensions))) as u32;
+    let (time, size) =
+        (Timestamp(start.0 - start.0 % BUCKET_LENGTH_MIN), rules.and_then(|rules| rules.bucket(size, None)));
+    Ok(Hold {
+        producer: record.producer.clone(),
+        id: record.id.as_str().into(),
+        counter: HeldCounter { account: record.account.clone(), meter: meter.id.clone(), time, size, dimensions },
+        value: add(0, rules.map_or(value, |rules| rules.counted(value)), meter.ceiling)?,
+        sizes: (quantity, amount),
+        hashes: (series, content_hash((quantity, amount), (start, record.end), &[])),
+        expires,
+    })
+}

@@ -17,6 +17,7 @@ use reckoner_node::base::clock::Clock;
 use reckoner_node::base::config::{Config, Member};
 use reckoner_node::base::datadir::{DataDir, Identity};
 use reckoner_node::base::fatal_error::FatalError;
+use reckoner_node::base::injected_bug::InjectedBug;
 use reckoner_node::base::net::Listener;
 use reckoner_node::base::tls;
 use reckoner_node::node::Node;
@@ -345,7 +346,9 @@ impl Machine {
             blobs: Arc::new(FaultyBlobs::open(self.blobs.clone(), life, bug, misreads)),
             small_reads: Vec::new(),
             clock: Arc::new(SkewedClock { base: settings.base, ahead: self.ahead.clone() }),
-            injected_bug: bug.and_then(ClusterBug::in_node),
+            // Rounds overlap only after a rare timeout, so every other seed makes them.
+            injected_bug: bug
+                .map_or(settings.seed.is_multiple_of(2).then_some(InjectedBug::RoundsOverlap), ClusterBug::in_node),
             trusts_own_clock: bug == Some(ClusterBug::ClockAhead),
             machine: MACHINE_VERSION,
             others,

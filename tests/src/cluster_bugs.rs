@@ -100,6 +100,8 @@ pub enum ClusterBug {
     HoldsKept,
     /// A new shard starts at machine version 1.
     ShardStartsOld,
+    /// Authorization rounds that overlap are all stored.
+    NumberIgnored,
 }
 
 impl ClusterBug {
@@ -109,6 +111,7 @@ impl ClusterBug {
             ClusterBug::VersionsIgnored => Some(InjectedBug::VersionsIgnored),
             ClusterBug::HoldsKept => Some(InjectedBug::HoldsKept),
             ClusterBug::ShardStartsOld => Some(InjectedBug::ShardStartsOld),
+            ClusterBug::NumberIgnored => Some(InjectedBug::NumberIgnored),
             _ => None,
         }
     }
@@ -192,6 +195,7 @@ pub const FAULTS: &[Fault] = &[
     fault(ClusterBug::VersionsIgnored, Layer::Nodes, 10),
     fault(ClusterBug::HoldsKept, Layer::Nodes, 10),
     fault(ClusterBug::ShardStartsOld, Layer::Nodes, 10),
+    fault(ClusterBug::NumberIgnored, Layer::Nodes, 10),
 ];
 
 /// The word of a value on the command line.

@@ -342,6 +342,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     if bug.is_none_or(|bug| bug.in_node().is_some()) && !plan.quiet {
         bystanders.push(business::actor::NAME.to_owned());
         sim.client(business::actor::NAME, business::actor::work(world.clone()));
+        bystanders.push(business::prepaid::NAME.to_owned());
+        sim.client(business::prepaid::NAME, business::prepaid::work(world.clone()));
     }
     bystanders.push(outside_caller::NAME.to_owned());
     sim.client(outside_caller::NAME, outside_caller::work(world.clone()));

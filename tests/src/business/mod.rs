@@ -7,5 +7,6 @@
 pub(crate) mod actor;
 mod billing;
 mod changes;
+pub(crate) mod prepaid;
 pub(crate) mod terms;
 mod wallet;

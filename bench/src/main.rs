@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
-    bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read, receivables,
-    rejoin, reshard, roofline, rows, self_serve, sellers,
+    authorize, bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read,
+    receivables, rejoin, reshard, roofline, rows, self_serve, sellers,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -145,6 +145,8 @@ enum Scenario {
     Months(population_months::Options),
     /// CPU time, log entries and memory of customers who sign up, change plans and top up over HTTP
     Selfserve(self_serve::Options),
+    /// CPU time and latency of authorizations over HTTP, beside single events
+    Authorize(authorize::Options),
     /// How long the end of a month takes: many small customers, a large one, and a small one beside it
     Close {
         /// Instead: so many plain customers are imported, used and closed, with what each step costs
@@ -302,6 +304,7 @@ async fn start() -> Result<()> {
         }
         Scenario::Months(options) => population_months::run(&options).await,
         Scenario::Selfserve(options) => self_serve::run(&options).await,
+        Scenario::Authorize(options) => authorize::run(&options).await,
         Scenario::Sellers(options) => sellers::run(options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Receivables { payers } => receivables::run(payers).await,

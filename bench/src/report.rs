@@ -53,6 +53,8 @@ pub struct ReadRun {
     pub max_ms: f64,
     /// Of the server process, all replicas.
     pub server_cpu_ms_per_estimate: f64,
+    /// The same for the totals and balances, after a prepayment was added.
+    pub server_cpu_ms_per_total: f64,
     /// Share of the machine's CPU time that neither server nor client used; a run with more than a tenth is void.
     pub foreign_cpu_share: f64,
     pub machine: String,
@@ -353,6 +355,7 @@ pub fn read_table(runs: &[ReadRun]) {
         "p99 ms",
         "max ms",
         "server CPU ms",
+        "for totals",
         "foreign CPU",
     ]);
     for run in runs {
@@ -367,6 +370,7 @@ pub fn read_table(runs: &[ReadRun]) {
             format!("{:.2}", run.p99_ms),
             format!("{:.2}", run.max_ms),
             format!("{:.2}", run.server_cpu_ms_per_estimate),
+            format!("{:.2}", run.server_cpu_ms_per_total),
             format!("{:.0} %", run.foreign_cpu_share * 100.0),
         ]);
     }

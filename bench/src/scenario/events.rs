@@ -5,11 +5,13 @@
 //! and new events from the first hour must count.
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, ValueEnum};
 use futures::future::try_join_all;
+use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use reckoner_client::client::{Client, ClientConfig};
@@ -74,14 +76,8 @@ pub struct Options {
 
 /// Runs the scenario and prints one line of JSON.
 pub async fn run(options: &Options) -> Result<()> {
-    let (folder, mut nodes) = (tempfile::tempdir()?, Vec::<Process>::new());
-    let addresses = |nodes: &[Process]| nodes.iter().map(|node| node.address.clone()).collect::<Vec<_>>();
-    for at in 0..options.nodes {
-        nodes.push(Process::start(folder.path().join(format!("node-{at}")), "127.0.0.1:0", &addresses(&nodes))?);
-    }
-    let client =
-        Client::connect(&addresses(&nodes), ClientConfig { deadline: RETURN_MAX, ..local::administrator() }).await?;
-    until_stable(&client, nodes.len()).await?;
+    let folder = tempfile::tempdir()?;
+    let (mut nodes, client) = start(folder.path(), options.nodes).await?;
     let begin = Timestamp(SystemClock.now().0 / SECOND * SECOND - DAY);
     set_up(&client, options.customers, begin).await?;
     let workload = Workload { options, begin, token: producer_token(&client).await? };
@@ -119,6 +115,22 @@ pub async fn run(options: &Options) -> Result<()> {
     ensure!(counted == events + options.batch, "{} events were sent and {counted} are counted", events + options.batch);
     println!("{report}");
     Ok(())
+}
+
+/// Starts a cluster with a process for each node.
+pub(super) async fn start(folder: &Path, count: u8) -> Result<(Vec<Process>, Client)> {
+    let mut nodes = Vec::new();
+    for at in 0..count {
+        nodes.push(Process::start(folder.join(format!("node-{at}")), "127.0.0.1:0", &addresses(&nodes))?);
+    }
+    let client =
+        Client::connect(&addresses(&nodes), ClientConfig { deadline: RETURN_MAX, ..local::administrator() }).await?;
+    until_stable(&client, nodes.len()).await?;
+    Ok((nodes, client))
+}
+
+fn addresses(nodes: &[Process]) -> Vec<String> {
+    nodes.iter().map(|node| node.address.clone()).collect()
 }
 
 async fn set_up(client: &Client, customers: u32, begin: Timestamp) -> Result<()> {
@@ -194,23 +206,38 @@ pub(super) async fn measure(
     request: &dyn Fn(u64) -> String,
     expected: &Value,
 ) -> Result<(f64, f64)> {
+    let is_right = |body: &str| {
+        expected.is_null() || serde_json::from_str::<Value>(body).is_ok_and(|reply| reply["counts"] == *expected)
+    };
+    measure_each(nodes, (connections, count), request, &is_right).await.map(|(seconds, cpu, _)| (seconds, cpu))
+}
+
+/// The same with any check. Also returns the latencies in microseconds.
+pub(super) async fn measure_each(
+    nodes: &[Process],
+    (connections, count): (u64, u64),
+    request: &dyn Fn(u64) -> String,
+    is_right: &dyn Fn(&str) -> bool,
+) -> Result<(f64, f64, Histogram<u64>)> {
     let cpu = || nodes.iter().filter_map(|node| process::cpu_seconds(node.pid())).sum::<f64>();
     let connection = |(first, node): (u64, &Process)| {
         let address = node.address.clone();
         async move {
             let mut stream = BufReader::new(TcpStream::connect(address).await?);
             stream.get_ref().set_nodelay(true)?;
+            let mut waits = Histogram::<u64>::new(3)?;
             for number in (first..count).step_by(connections as usize) {
-                let body = call(&mut stream, &request(number)).await?;
-                let counts = || serde_json::from_str::<Value>(&body).map(|mut reply| reply["counts"].take()).ok();
-                ensure!(expected.is_null() || counts().as_ref() == Some(expected), "request {number}: {body:.500}");
+                let (request, sent) = (request(number), Instant::now());
+                let body = call(&mut stream, &request).await?;
+                waits.record(sent.elapsed().as_micros() as u64)?;
+                ensure!(is_right(&body), "request {number}: {body:.500}");
             }
-            Ok(())
+            Ok(waits)
         }
     };
     let (before, begun) = (cpu(), Instant::now());
-    try_join_all((0..connections).zip(nodes.iter().cycle()).map(connection)).await?;
-    Ok((begun.elapsed().as_secs_f64(), cpu() - before))
+    let waits = try_join_all((0..connections).zip(nodes.iter().cycle()).map(connection)).await?;
+    Ok((begun.elapsed().as_secs_f64(), cpu() - before, waits.into_iter().sum()))
 }
 
 /// The body of a response, which must be a success.

@@ -1,5 +1,6 @@
 //! One scenario a file; the claim that it measures stands on top.
 
+pub mod authorize;
 pub mod bill_run;
 mod books;
 pub mod closes;

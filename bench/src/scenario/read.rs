@@ -11,11 +11,13 @@ use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::proto::BillForm;
+use reckoner_client::proto::{BillForm, CycleTotalsRequest};
 use reckoner_client::wire::bills::body_of;
 use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
@@ -113,10 +115,30 @@ async fn measure(options: &Options, server: &Server, client: &Client, accounts: 
         p99_ms: milliseconds(0.99),
         max_ms: latencies.max() as f64 / 1e3,
         server_cpu_ms_per_estimate: server_cpu * 1e3 / latencies.len() as f64,
+        server_cpu_ms_per_total: measure_totals(options, server, client, accounts).await?,
         foreign_cpu_share,
         machine: process::machine(),
         commit: report::commit(),
     })
+}
+
+/// Adds a prepayment for one service, checks the totals against the estimate, and returns the milliseconds of a call.
+async fn measure_totals(options: &Options, server: &Server, client: &Client, accounts: u32) -> Result<f64> {
+    let prepayment = "  - {id: prepaid, mechanism: prepayment, amount: \"100000000\", scope: {service: service-0}}\n";
+    apply(client, &format!("prepaid-{accounts}"), documents(accounts) + prepayment).await?;
+    let ((bill, _), mut request) = (estimate(client, accounts).await?, CycleTotalsRequest::default());
+    (request.customer, request.cycle) = (root_name(accounts), cycle().to_string());
+    let left = Money(100_000_000 * Money::ONE.0 - bill.balances[0].change.0).round(2, Rounding::HalfUp);
+
+    let cpu = || process::cpu_seconds(server.pid()).unwrap_or(0.0);
+    let (before, started, mut calls) = (cpu(), Instant::now(), 0);
+    while started.elapsed().as_secs_f64() < options.seconds || calls < ESTIMATES_MIN {
+        let reply = client.cycle_totals(request.clone()).await?;
+        let found = [&*reply.totals[0].total, reply.balances[0].left()].map(|amount| amount.parse().ok());
+        ensure!(found == [Some(bill.payable), left], "the totals differ from the estimate: {reply:?}");
+        calls += 1;
+    }
+    Ok((cpu() - before) * 1e3 / calls as f64)
 }
 
 /// The one bill of a hierarchy, and the length of its canonical body.

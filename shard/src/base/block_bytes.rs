@@ -24,6 +24,10 @@ impl BlockBytes {
         BlockBytes { blocks: bytes.chunks(BLOCK_BYTES).map(block_of).collect(), length: bytes.len() }
     }
 
+    pub fn size(&self) -> usize {
+        self.length
+    }
+
     pub fn to_vec(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.blocks.len() * BLOCK_BYTES);
         self.blocks.iter().for_each(|block| bytes.extend_from_slice(&**block));

@@ -28,23 +28,29 @@ impl TokenText {
 
     /// Reads a token; `None` where a character of it is wrong.
     pub fn parse(text: &str) -> Option<TokenText> {
-        let mut parts = text.strip_prefix(PREFIX)?.split('_').map(str::to_owned);
+        let (body, check) = text.rsplit_once('_')?;
+        let mut parts = body.strip_prefix(PREFIX)?.split('_').map(str::to_owned);
         let token = TokenText { id: parts.next()?, secret: parts.next()?, authority: parts.next()? };
-        let lengths = (token.id.len(), token.secret.len(), token.authority.len());
-        (lengths == (12, 64, 32) && token.id.bytes().all(|digit| digit.is_ascii_hexdigit()) && token.reveal() == text)
-            .then_some(token)
+        let has_lengths = (token.id.len(), token.secret.len(), token.authority.len()) == (12, 64, 32);
+        let is_formed =
+            has_lengths && parts.next().is_none() && token.id.bytes().all(|digit| digit.is_ascii_hexdigit());
+        (is_formed && check == check_of(body)).then_some(token)
     }
 
     /// The whole text, with the secret part.
     pub fn reveal(&self) -> String {
         let body = format!("{PREFIX}{}_{}_{}", self.id, self.secret, self.authority);
-        format!("{body}_{}", hex(&sha256(body.as_bytes())[..4]))
+        format!("{body}_{}", check_of(&body))
     }
 
     /// What the cluster keeps. It needs no salt: nobody guesses 256 bits.
     pub fn hash(&self) -> Hash {
         *blake3::hash(self.secret.as_bytes()).as_bytes()
     }
+}
+
+fn check_of(body: &str) -> String {
+    hex(&sha256(body.as_bytes())[..4])
 }
 
 /// SHA-256, for all that other languages check with their standard libraries.

@@ -33,7 +33,12 @@ pub fn start(default: &str) {
         let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("reckoner"));
         layer.with_filter(Targets::new().with_target(TRACES, Level::INFO))
     });
-    tracing_subscriber::registry().with(lines.with_ansi(colours).with_filter(filter)).with(traces).init();
+    // An absent layer would ask for every span, and each call would then create one.
+    let subscriber = tracing_subscriber::registry().with(lines.with_ansi(colours).with_filter(filter));
+    match traces {
+        Some(traces) => subscriber.with(traces).init(),
+        None => subscriber.init(),
+    }
 }
 
 /// Makes a filter such as `reckoner_node::drive=debug` select the module that this path re-exports.

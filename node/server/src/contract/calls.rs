@@ -82,10 +82,6 @@ impl Route {
 
     /// Their values in a path, still percent-encoded; `None` where the path is another one.
     pub fn values<'p>(&self, path: &'p str) -> Option<Vec<(&str, &'p str)>> {
-        // Most routes end with a fixed word, and fail at its last letter.
-        if !self.template.ends_with('}') && self.template.as_bytes().last() != path.as_bytes().last() {
-            return None;
-        }
         let (mut values, mut parts) = (Vec::new(), path.split('/'));
         for wanted in self.template.split('/') {
             match (name_in(wanted), parts.next()?) {

@@ -20,6 +20,10 @@ pub struct Field {
     pub descriptor: FieldDescriptor,
     pub name: String,
     pub shape: Shape,
+    /// The descriptor has these three too, behind several lookups.
+    pub(super) tag: u32,
+    pub(super) is_list: bool,
+    pub(super) is_optional: bool,
     forms: Vec<Form>,
     members: OnceLock<&'static [Field]>,
 }
@@ -67,7 +71,7 @@ impl Field {
 
     /// Whether it is a member of its message's JSON object, or a parameter.
     pub fn is_member(&self) -> bool {
-        let is_elsewhere = [Form::Hidden, Form::Body, Form::Wait].into_iter().any(|form| self.has(form));
+        let is_elsewhere = self.forms.iter().any(|form| matches!(form, Form::Hidden | Form::Body | Form::Wait));
         !is_elsewhere && !matches!(self.shape, Shape::Position | Shape::Freshness)
     }
 
@@ -98,6 +102,7 @@ impl Field {
         // Only embedded JSON is renamed; elsewhere protobuf's own JSON names are in camel case.
         let name = if shape == Shape::Json { descriptor.json_name() } else { descriptor.name() };
         let name = name.strip_suffix("_ns").unwrap_or(name).to_owned();
-        Field { descriptor, name, shape, forms, members: OnceLock::new() }
+        let (tag, is_list, is_optional) = (descriptor.number(), descriptor.is_list(), descriptor.supports_presence());
+        Field { descriptor, name, shape, tag, is_list, is_optional, forms, members: OnceLock::new() }
     }
 }

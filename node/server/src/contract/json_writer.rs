@@ -19,7 +19,6 @@ struct WireValue<'b> {
     bytes: Option<&'b [u8]>,
 }
 
-#[derive(Default)]
 struct JsonWriter<'b> {
     text: Vec<u8>,
     /// The values of the message that is being written, after those of its parents. Each message's are sorted by tag.
@@ -29,7 +28,8 @@ struct JsonWriter<'b> {
 
 /// The JSON with a final line feed, and the positions at the top of the message. `None` if the bytes are invalid.
 pub fn write(message: &MessageDescriptor, bytes: &[u8]) -> Option<(Vec<u8>, Vec<Position>)> {
-    let mut writer = JsonWriter { text: Vec::with_capacity(3 * bytes.len() + 128), ..JsonWriter::default() };
+    let (text, values) = (Vec::with_capacity(3 * bytes.len() + 256), Vec::with_capacity(64));
+    let mut writer = JsonWriter { text, values, positions: Vec::new() };
     writer.object(fields::of(message), bytes)?;
     writer.text.push(b'\n');
     Some((writer.text, writer.positions))
@@ -51,20 +51,19 @@ impl<'b> JsonWriter<'b> {
 
         self.text.push(b'{');
         for field in fields {
-            let tag = field.descriptor.number();
-            let [from, until] =
-                [tag, tag + 1].map(|tag| first + self.values[first..].partition_point(|value| value.tag < tag));
+            let from = first + self.values[first..].partition_point(|value| value.tag < field.tag);
+            let until = from + self.values[from..].iter().take_while(|value| value.tag == field.tag).count();
             if is_top && matches!(field.shape, Shape::Position) {
                 self.positions
                     .extend(self.values[from..until].iter().filter_map(|value| Position::decode(value.bytes?).ok()));
             }
-            if !field.is_member() || from == until && field.descriptor.supports_presence() {
+            if !field.is_member() || from == until && field.is_optional {
                 continue;
             }
             for part in [b"\"", field.name.as_bytes(), b"\":"] {
                 self.text.extend_from_slice(part);
             }
-            if field.descriptor.is_list() {
+            if field.is_list {
                 self.text.push(b'[');
                 (from..until).try_for_each(|position| self.items(field, self.values[position]))?;
                 self.close(b']');
@@ -98,6 +97,13 @@ impl<'b> JsonWriter<'b> {
     fn value(&mut self, field: &Field, WireValue { number, bytes, .. }: WireValue<'b>) -> Option<()> {
         let bytes = bytes.unwrap_or_default();
         match &field.shape {
+            // Nearly all texts are names and numbers, which need no escapes.
+            Shape::Text if bytes.iter().all(|byte| matches!(byte, b' '..=b'~') && !b"\"\\".contains(byte)) => {
+                self.text.push(b'"');
+                self.text.extend_from_slice(bytes);
+                self.text.push(b'"');
+                Some(())
+            }
             Shape::Text => self.scalar(str::from_utf8(bytes).ok()?),
             Shape::Flag => self.scalar(number != 0),
             Shape::Integer(0, _) => self.scalar(number),
@@ -132,7 +138,7 @@ mod tests {
     use crate::contract::json_out;
 
     fn draw(kind: &Kind, depth: u32, random: &mut SmallRng) -> Value {
-        let text = ["", "a \"b\",\n€", r#"{"z": [1], "a": null}"#][random.random_range(0..3)];
+        let text = ["", "a \"b\",\n€", r#"{"z": [1], "a": null}"#, "a-1.5", "a\\b"][random.random_range(0..5)];
         match kind {
             Kind::Message(descriptor) => {
                 let mut message = DynamicMessage::new(descriptor.clone());

@@ -1,5 +1,5 @@
 //! The gate itself: it finds out who calls, and admits a call by the rule that the contract gives it. gRPC and HTTP
-//! both come here, and whatever has no rule is refused.
+//! both come here, and whatever has no rule is refused. Rare steps are boxed, so that every call's future stays small.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -98,7 +98,7 @@ impl Gate {
         encoded: Option<&[u8]>,
     ) -> Result<Option<u64>, ApiError> {
         match self.check_request(caller, call, request).await? {
-            true => audit::begin(&self.context, caller, &call.name, request, encoded).await.map(Some),
+            true => Box::pin(audit::begin(&self.context, caller, &call.name, request, encoded)).await.map(Some),
             false => Ok(None),
         }
     }
@@ -123,7 +123,7 @@ impl Gate {
     /// [`Gate::leave`] for such a call. A failed one may never have reached its shard, so it is recorded here.
     pub(crate) async fn leave_call(&self, caller: &Caller, entry: Option<u64>, result: &str) {
         if result != "ok" {
-            let _ = timeout(LATEST_TIMEOUT, audit::record_in_metadata(&self.context, caller)).await;
+            let _ = timeout(LATEST_TIMEOUT, Box::pin(audit::record_in_metadata(&self.context, caller))).await;
         }
         self.leave(entry.or(caller.audit_entry()), result).await;
     }
@@ -155,7 +155,7 @@ impl Gate {
     /// Writes the result of an admitted request, where it has an entry: `ok` or a reason.
     pub async fn leave(&self, entry: Option<u64>, result: &str) {
         if let Some(entry) = entry {
-            audit::end(&self.context, entry, result).await;
+            Box::pin(audit::end(&self.context, entry, result)).await;
         }
     }
 
@@ -195,7 +195,7 @@ impl Gate {
                 (CallerKind::Token, self.account_of(text, peer.address).await?)
             }
             (_, Some(jwt)) => {
-                let token = self.provider.verify(&self.context.config, jwt, caller::now(&self.context)).await;
+                let token = Box::pin(self.provider.verify(&self.context.config, jwt, caller::now(&self.context))).await;
                 (
                     CallerKind::Jwt,
                     CallerAccount::new(token.map_err(|error| self.guess(peer.address).err().unwrap_or(error))?),
@@ -289,8 +289,9 @@ impl Gate {
     }
 
     async fn learn_latest(&self) -> Result<(), ApiError> {
-        let is_current =
-            timeout(LATEST_TIMEOUT, calls::latest_map(&self.context)).await.is_ok_and(|latest| latest.is_ok());
+        let is_current = timeout(LATEST_TIMEOUT, Box::pin(calls::latest_map(&self.context)))
+            .await
+            .is_ok_and(|latest| latest.is_ok());
         let node = self.context.node;
         let unsure = || format!("node {node} cannot reach its cluster to check whether the token is valid; try again");
         is_current.then_some(()).ok_or_else(|| ApiError::access_unsure(unsure()))

@@ -5,8 +5,7 @@ use std::io::{Read as _, Write as _};
 use axum::body::{Body, to_bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse as _, Response};
-use bytes::Bytes;
+use axum::response::Response;
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -100,12 +99,14 @@ pub fn respond(
     positions: &[Position],
 ) -> Response {
     let accepted = header_of(&parts.headers, "accept-encoding").split(',').map(|own| own.replace(' ', ""));
-    let takes_gzip = accepted.into_iter().any(|own| own == "gzip" || (own.starts_with("gzip;") && own != "gzip;q=0"));
-    let packed = (takes_gzip && bytes.len() >= COMPRESS_FROM).then(|| gzip(&bytes)).flatten();
+    let is_gzip = |coding: String| coding == "gzip" || (coding.starts_with("gzip;") && coding != "gzip;q=0");
+    let packed = (bytes.len() >= COMPRESS_FROM && accepted.into_iter().any(is_gzip)).then(|| gzip(&bytes)).flatten();
     let is_packed = packed.is_some();
-    let mut response = (status, [(header::CONTENT_TYPE, kind)], Bytes::from(packed.unwrap_or(bytes))).into_response();
+    let mut response = Response::new(Body::from(packed.unwrap_or(bytes)));
+    *response.status_mut() = status;
 
     let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if is_packed {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));

@@ -118,5 +118,5 @@ async fn send(
         metadata.insert_bin(AUDIT_RECORD_KEY, MetadataValue::from_bytes(record.as_bytes()));
     }
     let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
-    Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner().boxed())
+    Ok(Box::pin(stub.server_streaming_encoded(&call.path, request)).await?.into_inner().boxed())
 }

@@ -1,6 +1,6 @@
 //! From method and path to what answers them, and through the gate.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::Router;
 use axum::body::Body;
@@ -9,6 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
+use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument as _;
@@ -49,6 +50,14 @@ const BY_HAND: [(&str, &str, Handler); 8] = [
     ("GET", "/v1/openapi.json", Handler::OpenApi),
     ("GET", "/v1/authority", Handler::Authority),
 ];
+
+/// Each route of the contract, after the number of slashes in its paths and the text that they end with. Those two rule
+/// out nearly all routes for a path, much faster than a comparison of segments.
+static ROUTES: LazyLock<Vec<(usize, &str, &Call, &Route)>> = LazyLock::new(|| {
+    let routes = CALLS.iter().flat_map(|call| call.routes.iter().map(move |route| (call, route)));
+    let ending = |route: &'static Route| route.template.rsplit('}').next().unwrap_or_default();
+    routes.map(|(call, route)| (slashes(&route.template), ending(route), call, route)).collect()
+});
 
 /// What all requests share.
 #[derive(Clone)]
@@ -108,31 +117,32 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
     answer.unwrap_or_else(if is_aws { aws_marketplace::error_response } else { Problem::into_response })
 }
 
-async fn carry_out(
-    door: &Door,
-    caller: &Caller,
+/// The future is boxed, because the layers around the router would each copy the largest handler's.
+fn carry_out<'r>(
+    door: &'r Door,
+    caller: &'r Caller,
     handler: Handler,
-    parts: &Parts,
+    parts: &'r Parts,
     body: Body,
-) -> Result<Response, Problem> {
+) -> BoxFuture<'r, Result<Response, Problem>> {
     let gate = &door.gate;
     match handler {
-        Handler::Contract(call, route) => transcode::answer(gate, caller, (call, route), parts, body).await,
-        Handler::Events => events::push(&gate.context, caller, parts, body).await,
-        Handler::Authorizations => authorizations::authorize(&gate.context, caller, parts, body).await,
-        Handler::Rows => usage::push(&gate.context, caller, parts, body).await,
-        Handler::AwsMarketplace => aws_marketplace::meter(&gate.context, caller, parts, body).await,
-        Handler::Changes => changes::open(gate, &door.watches, caller.clone(), parts).await,
+        Handler::Contract(call, route) => Box::pin(transcode::answer(gate, caller, (call, route), parts, body)),
+        Handler::Events => Box::pin(events::push(&gate.context, caller, parts, body)),
+        Handler::Authorizations => Box::pin(authorizations::authorize(&gate.context, caller, parts, body)),
+        Handler::Rows => Box::pin(usage::push(&gate.context, caller, parts, body)),
+        Handler::AwsMarketplace => Box::pin(aws_marketplace::meter(&gate.context, caller, parts, body)),
+        Handler::Changes => Box::pin(changes::open(gate, &door.watches, caller.clone(), parts)),
         Handler::OpenApi | Handler::Authority => unreachable!("these need no caller"),
     }
 }
 
 /// A bill is printed for whoever asks for it as a file.
 fn by_type(handler: Handler, parts: &Parts) -> Handler {
-    let wants_file = bill_format(body::header_of(&parts.headers, "accept")).is_some();
+    let wants_file = || bill_format(body::header_of(&parts.headers, "accept")).is_some();
     match handler {
         Handler::Contract(call, route)
-            if wants_file && call.name == "Bills.Show" && route.names().any(|own| own == "number") =>
+            if call.name == "Bills.Show" && wants_file() && route.names().any(|own| own == "number") =>
         {
             Handler::Contract(Call::named("Bills.Print"), route)
         }
@@ -143,7 +153,13 @@ fn by_type(handler: Handler, parts: &Parts) -> Handler {
 /// The methods of a path.
 fn handlers_of(path: &str) -> impl Iterator<Item = (&'static str, Handler)> {
     let by_hand = BY_HAND.into_iter().filter(move |(_, own, _)| *own == path).map(|(verb, _, handler)| (verb, handler));
-    let routes = CALLS.iter().flat_map(|call| call.routes.iter().map(move |route| (call, route)));
-    let routes = routes.filter(move |(_, route)| route.values(path).is_some());
-    by_hand.chain(routes.map(|(call, route)| (route.verb.as_str(), Handler::Contract(call, route))))
+    let depth = slashes(path);
+    let routes = ROUTES.iter().filter(move |(slashes, ending, _, route)| {
+        *slashes == depth && path.ends_with(ending) && route.values(path).is_some()
+    });
+    by_hand.chain(routes.map(|&(_, _, call, route)| (route.verb.as_str(), Handler::Contract(call, route))))
+}
+
+fn slashes(path: &str) -> usize {
+    path.bytes().filter(|byte| *byte == b'/').count()
 }

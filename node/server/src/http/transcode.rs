@@ -1,7 +1,9 @@
 //! Any call of the contract over HTTP: path, parameters, headers and body become its request, and its answer becomes
 //! JSON, CSV or a stream of events.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -24,7 +26,7 @@ use super::body::{self, CSV, JSON, JSON_LINES, header_of};
 use super::forward;
 use super::problem::Problem;
 use crate::apply::upgrade::check_if_match_supported;
-use crate::contract::calls::{Call, Route};
+use crate::contract::calls::{CALLS, Call, Route};
 use crate::contract::fields::{self, Field, Shape};
 use crate::contract::json_in::{self, Faults};
 use crate::contract::{json_out, json_writer};
@@ -42,6 +44,10 @@ const ROWS_BYTES_MAX: usize = 2 << 20;
 /// Seconds that a change waits for its job unless it is told otherwise.
 const WAIT_DEFAULT: u32 = 10;
 
+/// The fields of each call that stand in its body or its query, by the call's name.
+static MEMBERS: LazyLock<BTreeMap<&str, Vec<&Field>>> =
+    LazyLock::new(|| CALLS.iter().map(|call| (call.name.as_str(), json_in::members_of(call))).collect());
+
 /// Carries out a call that the caller may make.
 pub async fn answer(
     gate: &Gate,
@@ -58,7 +64,7 @@ pub async fn answer(
     let entry = gate.admit_call(caller, call, &request, None).await?;
 
     if call.method.is_server_streaming() {
-        let answers = forward::streaming(context, caller, call, &request).await.map_err(Problem::from);
+        let answers = Box::pin(forward::streaming(context, caller, call, &request)).await.map_err(Problem::from);
         gate.leave_call(caller, entry, result_of(&answers)).await;
         if call.answers_file() {
             return file(answers?).await;
@@ -128,7 +134,7 @@ async fn request_of(
     }
 
     // The other members stand in the body or in the query, never in both.
-    let (members, has_json_body) = (json_in::members_of(call), json_in::has_json_body(call, &route.verb));
+    let (members, has_json_body) = (&MEMBERS[call.name.as_str()][..], json_in::has_json_body(call, &route.verb));
     let has_table = fields::of(&call.method.output()).iter().any(|field| field.has(Form::Table));
     let mut parameters = body::parameters(parts);
     let mut wants_csv = has_table && header_of(&parts.headers, "accept").starts_with(CSV);
@@ -138,7 +144,7 @@ async fn request_of(
             faults.add("format", "expected json or csv");
         }
     }
-    set_parameters(&mut request, if has_json_body { &[] } else { &members }, &parameters, &mut faults);
+    set_parameters(&mut request, if has_json_body { &[] } else { members }, &parameters, &mut faults);
 
     if let Some(whole) = all.iter().find(|field| field.has(Form::Body)) {
         let is_lines = call.method.name() == "SignUp";
@@ -156,7 +162,7 @@ async fn request_of(
         if !text.is_empty() {
             body::media_type(parts, &[JSON])?;
         }
-        json_in::set_object(&mut request, &members, if text.is_empty() { "{}" } else { &text }, "", &mut faults);
+        json_in::set_object(&mut request, members, if text.is_empty() { "{}" } else { &text }, "", &mut faults);
     }
 
     if call.name == "Bills.Print"
@@ -204,8 +210,8 @@ fn set_from_headers(
     parts: &Parts,
     faults: &mut Faults,
 ) {
-    let key = header_of(&parts.headers, "idempotency-key");
-    if field.has(Form::Key) && !key.is_empty() {
+    let key = if field.has(Form::Key) { header_of(&parts.headers, "idempotency-key") } else { "" };
+    if !key.is_empty() {
         if request.has_field(&field.descriptor) && request.get_field(&field.descriptor).as_str() != Some(key) {
             faults.add(
                 "idempotency-key",
@@ -237,8 +243,11 @@ fn set_from_headers(
                  earlier response, such as 5.1.10.1",
             );
         };
+        if positions.is_empty() {
+            return;
+        }
         let slot = request.get_field_by_name("customer").and_then(|customer| Some(slot_of(customer.as_str()?)));
-        let shard = slot.filter(|_| !positions.is_empty()).and_then(|slot| Some(context.meta.map()?.shard_of(slot).0));
+        let shard = slot.and_then(|slot| Some(context.meta.map()?.shard_of(slot).0));
         let at_least = positions.into_iter().filter(|own| Some(own.shard) == shard).max_by_key(|own| own.index);
         if let Value::Message(freshness) = request.get_field_mut(&field.descriptor) {
             freshness.transcode_from(&Freshness { at_least }).expect("it is of that type");

@@ -57,7 +57,7 @@ pub async fn recalled(
 ) -> Result<Arc<View>, Refusal> {
     let mut view = view.clone();
     while let Some(carried) = view.cycles(root)?.carried.clone().filter(|carried| needs_more(carried)) {
-        let stored = stored(resources, &view, root, carried.until.previous()).await?;
+        let stored = Box::pin(stored(resources, &view, root, carried.until.previous())).await?;
         Arc::make_mut(&mut view).recall(root, &stored)?;
     }
     Ok(view)

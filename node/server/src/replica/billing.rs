@@ -186,7 +186,7 @@ pub(crate) async fn expected_with(
             queue.push_back(earlier);
         }
     }
-    let oldest = queue.iter().min().copied().unwrap_or(CycleId::LAST);
+    let Some(oldest) = queue.iter().min().copied() else { return Ok(expected) };
     let view = &history::recalled(resources, view, root, |carried| carried.until > oldest).await?;
     while let Some(earlier) = queue.pop_front() {
         let mut source = source_alone(resources, view, root, earlier, FoldScope::Now).await?;
@@ -240,7 +240,7 @@ pub(crate) async fn source_alone(
             Ok(Err(missing)) => missing,
             Err(lost) => return Err(Refusal::new(Reason::ResourceExhausted, lost.to_string())),
         };
-        supply(resources, missing).await?;
+        Box::pin(supply(resources, missing)).await?;
     }
 }
 

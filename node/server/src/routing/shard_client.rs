@@ -268,7 +268,7 @@ pub async fn read_index(context: &Arc<Context>, shard: &Shard) -> Result<Positio
                 Err(error) => return Err(ApiError::of_group(error, shard.id().0, epoch)),
             }
         } else {
-            match ask_read_index(context, shard).await {
+            match Box::pin(ask_read_index(context, shard)).await {
                 Ok(position) => return Ok(position),
                 Err(error) => error,
             }

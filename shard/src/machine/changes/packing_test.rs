@@ -1,11 +1,14 @@
 //! Packing changes a customer's memory and nothing else.
 
+use std::sync::Arc;
+
 use prost::Message as _;
 use serde_json::json;
 
 use super::grants_test::{credit, grant, top_up};
 use super::subscriptions_test::{change, start, with_plans};
 use crate::base::hash::hex;
+use crate::machine::customers::packing::READ_PERIODS;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::snapshot_root::row_to_wire;
 use crate::machine::encoding::{derived_hashes, wire_state};
@@ -67,6 +70,18 @@ fn a_customer_is_packed_after_a_period_without_a_change() {
         packed_bytes(state).is_some()
     };
     assert_eq!([true, true, false, true].map(&mut is_packed_after), [false, false, true, false]);
+}
+
+#[test]
+fn a_customer_that_is_only_read_stays_unpacked_for_a_while() {
+    let state = &mut after_a_month().shard.state;
+    let read = state.view().cycles(&account("acme")).unwrap();
+    let is_unpacked = |state: &mut State| {
+        state.find_idle_customers();
+        state.pack_idle_customers(1);
+        Arc::strong_count(&read) > 1
+    };
+    assert_eq!((0..100).map(|_| u64::from(is_unpacked(state))).sum::<u64>(), 1 + READ_PERIODS);
 }
 
 #[test]

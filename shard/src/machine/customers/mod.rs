@@ -10,7 +10,7 @@ pub mod enrolment;
 pub mod etags;
 pub mod hierarchies;
 pub(super) mod packed_root;
-mod packing;
+pub(super) mod packing;
 pub(super) mod profile_table;
 pub mod profiles;
 mod root_forms;

@@ -1,6 +1,30 @@
 //! Packs the customers that nobody has changed for a while. This changes memory only, not the replicated state.
 
+use std::collections::{BTreeSet, VecDeque};
+
+use super::roots::Root;
+use crate::base::id::Slot;
 use crate::machine::state::State;
+
+/// A customer that was only read stays unpacked for so many periods, because a prepaid service asks again and again.
+pub(in crate::machine) const READ_PERIODS: u64 = 30;
+
+/// The limit on the packed size of those customers. They take about six times as much memory.
+const READ_BYTES_MAX: usize = 2 << 20;
+
+/// The customers that wait to be packed, by slot and number.
+#[derive(Debug, Default)]
+pub(in crate::machine) struct PackingQueue {
+    /// Those of the previous period.
+    pub used: BTreeSet<(Slot, u32)>,
+    idle: Vec<(Slot, u32)>,
+    /// Those that were only read, oldest first, each after its period and before its packed size.
+    read: VecDeque<(u64, (Slot, u32), usize)>,
+    read_bytes: usize,
+    period: u64,
+    /// How many more customers a check for due work may unpack.
+    pub budget: Option<usize>,
+}
 
 impl State {
     /// Ends a period. Customers that were used in the period before, and not in this one, become idle.
@@ -9,8 +33,24 @@ impl State {
         let slots = self.slots.iter().flatten().map(|live| &live.data);
         let used =
             slots.flat_map(|data| data.roots.take_used().into_iter().map(|number| (data.slot, number))).collect();
-        let before = std::mem::replace(&mut self.packing.used, used);
-        self.packing.idle.extend(before.difference(&self.packing.used));
+        let queue = &mut self.packing;
+        queue.period += 1;
+        for &(slot, number) in std::mem::replace(&mut queue.used, used).difference(&queue.used) {
+            match self.slots[usize::from(slot.0)].as_ref().and_then(|live| live.data.roots.get(number)) {
+                Some(Root::Packed(packed)) => {
+                    queue.read.push_back((queue.period, (slot, number), packed.bytes.size()));
+                    queue.read_bytes += packed.bytes.size();
+                }
+                _ => queue.idle.push((slot, number)),
+            }
+        }
+        while let Some((_, customer, bytes)) = queue
+            .read
+            .pop_front_if(|(period, ..)| queue.period - *period >= READ_PERIODS || queue.read_bytes > READ_BYTES_MAX)
+        {
+            queue.read_bytes -= bytes;
+            queue.idle.push(customer);
+        }
     }
 
     /// Packs up to `max` idle customers, and returns whether more are waiting.
@@ -29,7 +69,10 @@ impl State {
     #[doc(hidden)]
     pub fn pack_all_customers(&mut self) {
         self.find_idle_customers();
-        self.packing.idle.extend(std::mem::take(&mut self.packing.used));
+        let queue = &mut self.packing;
+        queue.idle.extend(std::mem::take(&mut queue.used));
+        queue.idle.extend(queue.read.drain(..).map(|(_, customer, _)| customer));
+        queue.read_bytes = 0;
         self.pack_idle_customers(usize::MAX);
     }
 

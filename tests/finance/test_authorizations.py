@@ -48,6 +48,13 @@ allowances: [{ id: images, units: "20" }]
 features: { upscale: false, projects: 8 }
 caps: [{ id: included-only, spend: "0", scope: { sku: images } }]
 ---
+kind: Plan
+name: monthly
+catalogue: ai
+effective: 2026-09-01
+fees: [{ id: base, amount: "30", period: month, in: arrears }]
+caps: [{ id: prepaid-only, unfunded: "0" }]
+---
 kind: SharedContract
 name: trusted
 catalogue: ai
@@ -191,6 +198,52 @@ class AuthorizationTest(ShopTest):
         self.at("10-05T10:00:00")
         self.assertEqual(self.ask(self.event(1))["reason"], "ended")
 
+    def test_a_balance_pays_fees_before_usage(self):
+        plan = "subscriptions: [{ id: main, plan: monthly, from: 2026-09-01 }]\n"
+        # The fee is 30 and a unit costs 1.
+        for name, fund, overdraft, limit in [
+            ("credit", 'credit, amount: "40"', 0, 40 - 30),
+            ("prepaid", 'prepayment, amount: "40"', 0, 40 - 30),
+            ("credit-overdraft", 'credit, amount: "35"', 50, 35 - 30 + 50),
+            ("prepaid-overdraft", 'prepayment, amount: "30"', 50, 50),
+            ("short", 'prepayment, amount: "20"', 50, 50),
+            ("scoped", 'prepayment, amount: "40", scope: { sku: units }', 0, 40),
+        ]:
+            cap = f'caps: [{{ id: prepaid-only, unfunded: "{overdraft}" }}]'
+            self.customer(name, f"{plan}clauses: [{{ id: fund, mechanism: {fund} }}]\n{cap}")
+            for units in (1, 10, 11, 30, 32, 40, 41, 50, 51, 55, 56, 71):
+                answer = self.ask(self.event(units, name, "units"), query="dry_run=true")
+                self.assertEqual((answer["allowed"], answer["guaranteed"]), (units <= limit, True), (name, units))
+
+    def test_rules_watch_the_balance_that_can_be_authorized(self):
+        self.shop.request("POST /v1/signups", {"customer": "new", "plan": "monthly", "since": "2026-09-01"})
+        self.shop.run("customers top-up new --id first --amount 100")
+        # The fee of 30 is not due yet.
+        self.report(self.event(65, "new", "units"))
+        self.shop.run("signals watch low --customer new --low-balance 20")
+        text = "new has 5.00 USD left, below the 20.00"
+        wait_until("the alert is raised", lambda: text in self.shop.run("signals list --customer new -o json"))
+        self.shop.run("customers auto-top-up new --amount 100 --below 20")
+        wait_until("100 more are bought", lambda: self.allowance("new")["allowances"][0]["granted"] == "200.00")
+        self.assert_limit(200 - 30 - 65, "prepaid-only", "new", "units")
+
+    def test_a_settled_id_does_not_authorize_other_work(self):
+        event = self.event(10)
+        self.ask(event)
+        self.report(event, 4)
+        self.assertEqual(self.ask(event, query="feature=other")["reason"], "feature")
+        later = event | {"time": "2026-09-03T10:00:01Z"}
+        status, problem = self.shop.call("POST /v1/authorizations", self.shop.token, [later])
+        self.assertEqual((status // 100, problem["reason"]), (4, "ID_REUSED"))
+
+    def test_a_customer_ends_after_its_holds(self):
+        event = self.event(110)
+        self.ask(event)
+        self.assertIn("authorized usage", self.shop.attempt("customers end acme --on 2026-09-03").stderr)
+        self.shop.request("POST /v1/customers/acme/end", {})
+        self.report(event)
+        self.assertEqual(self.shop.json("customers totals acme")["balances"][0]["left"], "17.10")
+
     def test_a_suspended_payer_is_denied(self):
         self.report(self.event(500))
         self.at("10-01T10:00:00")
@@ -258,6 +311,13 @@ class AuthorizationTest(ShopTest):
         self.shop.run("signals watch low --customer acme --low-balance 5")
         text = "acme has 4.50 USD left, below the 5.00"
         wait_until("the alert is raised", lambda: text in self.shop.run("signals list --customer acme -o json"))
+
+    def test_a_low_balance_includes_late_usage(self):
+        self.at("10-02T10:00:00")
+        self.shop.run("cycles close --customer acme --cycle 2026-09")
+        self.report(self.event(300) | {"time": "2026-09-20T10:00:00Z"})
+        self.shop.run("signals watch low --customer acme --low-balance 5")
+        wait_until("the alert is raised", lambda: "4.50 USD" in self.shop.run("signals list --customer acme -o json"))
 
     def test_the_python_client_holds_works_and_settles(self):
         optional_module("urllib3")

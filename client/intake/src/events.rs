@@ -123,7 +123,7 @@ fn head_of(event: &Event<'_>) -> Result<(ProducerId, Timestamp), Refusal> {
         let missing = needed.into_iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name);
         let missing = missing.chain((specversion != "1.0").then_some("specversion 1.0")).collect::<Vec<_>>().join(", ");
         return Err(invalid(format!(
-            "the event is missing {missing}; set `type` to the meter and `subject` to the account"
+            "the event is missing {missing}; `type` is the meter, `subject` the account, and `time` an RFC 3339 time"
         )));
     }
     if event.data_base64.is_some() {

@@ -616,10 +616,10 @@ export interface AllowanceRow {
   /** The subscription whose plan has the allowance or the cap. */
   subscription: string;
   /**
-   * For a credit or a prepayment, the decimal amount that would be left if the cycle closed without further
-   * usage. It includes renewals and minimums that are not due yet.
+   * Decimal amount of a credit or a prepayment that would be left if the cycle closed without further usage. It
+   * includes renewals and minimums that are not due yet.
    */
-  left_at_close?: string;
+  left_at_close?: Decimal;
 }
 
 /** The current plan of a subscription. */

@@ -112,13 +112,11 @@ export async function authorize(connection: Connection, options: AuthorizeOption
 
 /** Settles the hold after the work, or releases it if the work throws. */
 export async function workUnder<Result>(hold: Authorization, work: (hold: Authorization) => Result): Promise<Awaited<Result>> {
-  let result: Awaited<Result>;
   try {
-    result = await work(hold);
-  } catch (error) {
+    const result = await work(hold);
+    await hold.settle();
+    return result;
+  } finally {
     await hold.release();
-    throw error;
   }
-  await hold.settle();
-  return result;
 }

@@ -24,7 +24,7 @@ pub enum BadNumber {
     Form { value: String },
     #[error("{value} has {decimals} decimals, but at most {scale} are supported; round it")]
     TooFine { value: String, decimals: u32, scale: u32 },
-    #[error("{value} is too large; use at most 28 digits")]
+    #[error("{value} is too large; use at most 28 digits, with at most 26 before the decimal point")]
     TooLarge { value: String },
 }
 

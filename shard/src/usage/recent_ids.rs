@@ -188,9 +188,14 @@ impl RecentIds {
 
     /// The record with this key, if its id is in memory.
     pub fn find(&self, index: &RecentIndex, key: [u64; 2]) -> Option<IdEntry> {
-        let entry = |address: &IdAddress| self.queues[address.queue as usize].get(address.serial).entry;
+        self.find_with_time(index, key).map(|id| id.entry)
+    }
+
+    #[inline]
+    pub(crate) fn find_with_time(&self, index: &RecentIndex, key: [u64; 2]) -> Option<RecentId> {
+        let id = |address: &IdAddress| *self.queues[address.queue as usize].get(address.serial);
         let short = key[0] as u32;
-        index.ids.find(spread(short), |address| address.key == short && entry(address).key == key).map(entry)
+        index.ids.find(spread(short), |address| address.key == short && { id(address).entry }.key == key).map(id)
     }
 
     /// Whether the producer has had a record counted in this slot.

@@ -418,7 +418,7 @@ class AllowanceRow:
     granted: Decimal
     left: Decimal | None = None
     subscription: str
-    left_at_close: str | None = None
+    left_at_close: Decimal | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

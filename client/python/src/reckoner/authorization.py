@@ -95,14 +95,16 @@ class Authorization:
         return self
 
     def __exit__(self, kind: object, *_: object) -> None:
-        if kind is None:
-            self.settle()
-        else:
+        try:
+            if kind is None:
+                self.settle()
+        finally:
             self.release()
 
     def _only_meter(self) -> str:
         if len(self.quantities) != 1:
-            raise TypeError("`quantity` needs a hold on exactly one meter; use `quantities` for several")
+            advice = "use `quantities` for several" if self.quantities else "this call holds nothing"
+            raise TypeError(f"`quantity` needs a hold on exactly one meter; {advice}")
         return next(iter(self.quantities))
 
 

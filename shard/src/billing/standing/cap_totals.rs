@@ -1,13 +1,12 @@
 //! Adds up the bill lines that count towards each cap.
 
 use super::entitlements::CurrentCap;
-use crate::base::id::ClauseId;
 use crate::base::money::Money;
 use crate::base::time::Timestamp;
-use crate::billing::body::bill::{BillBody, LineKind, Source};
+use crate::billing::body::bill::{BillBody, LineKind};
 use crate::billing::input::FoldInput;
 use crate::billing::plans::plan_terms::{PlanTerms, User};
-use crate::contract::terms::Clause;
+use crate::contract::terms::Mechanism;
 use crate::pricing::catalogue::Price;
 use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
@@ -39,11 +38,30 @@ struct ItemSums {
     net: i128,
 }
 
-/// The total of each cap in the `bills` of an input. `used_up` are the credits that run out on these bills.
+/// The charges of some bills that are not for usage.
+#[derive(Default)]
+pub(crate) struct FeeTotals {
+    /// The part that credits and prepayments pay.
+    pub funded: i128,
+    pub unfunded: i128,
+}
+
+impl FeeTotals {
+    pub fn of(bills: &[BillBody]) -> FeeTotals {
+        let fees = bills.iter().flat_map(item_sums).filter(|sums| !sums.is_usage);
+        fees.fold(FeeTotals::default(), |totals, sums| FeeTotals {
+            funded: totals.funded + sums.funded,
+            unfunded: totals.unfunded + sums.net.max(0),
+        })
+    }
+}
+
+/// The total of each cap in the `bills` of an input. `displaced` is the money that they spend on usage although it is
+/// needed for fees. It does not count as funding.
 pub(crate) fn cap_totals(
     (input, plans, now): (&FoldInput<'_>, &PlanTerms, Timestamp),
     caps: &[CurrentCap<'_>],
-    (bills, used_up): (&[BillBody], &[&Clause]),
+    (bills, displaced): (&[BillBody], Money),
 ) -> Vec<CapTotal> {
     if caps.is_empty() {
         return Vec::new();
@@ -51,9 +69,8 @@ pub(crate) fn cap_totals(
     let FoldInput { hierarchy, catalogue, cycle, .. } = *input;
     let period = input.period();
     let time = hierarchy.calendar.local(now).clamp(period.from, Timestamp(period.until.0 - 1));
-    let (mut charges, mut has_unpaid_fees) = (Vec::new(), false);
+    let mut charges = Vec::new();
     for (item, sums) in bills.iter().flat_map(|bill| bill.items.iter().zip(item_sums(bill))) {
-        has_unpaid_fees |= !sums.is_usage && sums.net > 0;
         if sums.is_usage
             && let Some(user) = User::of(hierarchy, &item.series.account, cycle)
             && let Some(sku) = catalogue.sku_by_id(item.sku.as_str())
@@ -64,20 +81,23 @@ pub(crate) fn cap_totals(
     }
     charges.sort_by_key(|charge| charge.user.account.as_str());
 
-    // A credit pays the largest charge first, so less usage can move it to a fee that it has begun to pay.
-    let credit_can_move = has_unpaid_fees && used_up.iter().any(|credit| pays_fees(&credit.id, bills));
+    // A credit pays the largest charge first, so less usage can move it to a fee that is a percentage of usage.
     let clauses = input.contract.iter().flat_map(|contract| &contract.clauses);
+    let clauses = clauses.filter(|clause| clause.is_in_force(cycle));
+    let credit_can_move = clauses.clone().any(|clause| matches!(clause.mechanism, Mechanism::Credit(_)))
+        && clauses.clone().any(|clause| matches!(clause.mechanism, Mechanism::PercentFee(_)));
     let total = |current: &CurrentCap<'_>| {
-        let (cap, level, mut amount) = (current.cap, current.level(hierarchy), 0);
-        let mut is_guaranteed = !(cap.is_unfunded && credit_can_move
-            || clauses.clone().any(|clause| clause.is_in_force(cycle) && clause.can_lower(cap, &level)));
+        let (cap, level, mut spend, mut funded) = (current.cap, current.level(hierarchy), 0, 0);
+        let mut is_guaranteed =
+            !(cap.is_unfunded && credit_can_move || clauses.clone().any(|clause| clause.can_lower(cap, &level)));
         for charge in candidates(current, input, &charges) {
             if current.applies_to(charge.user) && cap.matches_sku(charge.sku) {
-                let ItemSums { spend, funded, .. } = charge.sums;
-                amount += if cap.is_unfunded { spend - funded.min(spend.max(0)) } else { spend };
+                spend += charge.sums.spend;
+                funded += charge.sums.funded.min(charge.sums.spend.max(0));
                 is_guaranteed = is_guaranteed && !cap.can_fall_under(charge.price, &level);
             }
         }
+        let amount = if cap.is_unfunded { spend - funded + displaced.0.min(funded.max(0)) } else { spend };
         CapTotal { amount: Money(amount), is_guaranteed }
     };
     caps.iter().map(total).collect()
@@ -114,13 +134,4 @@ fn item_sums(bill: &BillBody) -> Vec<ItemSums> {
         }
     }
     items
-}
-
-fn pays_fees(credit: &ClauseId, bills: &[BillBody]) -> bool {
-    bills.iter().any(|bill| {
-        let paid =
-            bill.lines.iter().filter(|line| matches!(&line.source, Source::Clause { clause, .. } if clause == credit));
-        let sums = item_sums(bill);
-        paid.filter_map(|line| line.item).any(|item| !sums[item as usize].is_usage)
-    })
 }

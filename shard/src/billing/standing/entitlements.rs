@@ -58,6 +58,10 @@ impl<'a> CurrentEntitlements<'a> {
         CurrentEntitlements { plans, caps, of_contract }
     }
 
+    pub(crate) fn has_unfunded_cap(&self) -> bool {
+        self.caps.iter().any(|current| current.cap.is_unfunded)
+    }
+
     /// The features of one account, or of all accounts together.
     pub fn features(&self, user: Option<User<'_>>) -> BTreeMap<&'a str, FeatureValue> {
         let running = self.plans.iter().filter(|(subscription, phase)| {

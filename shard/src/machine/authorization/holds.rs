@@ -105,6 +105,11 @@ impl HoldTable {
         holds.map(|(_, hold)| &**hold).filter(move |hold| now < hold.expires)
     }
 
+    /// The latest time for which a customer has a hold.
+    pub fn latest_time(&self, customer: u32, now: Timestamp) -> Option<Timestamp> {
+        self.of_customer(customer, now).map(|hold| hold.counter.time).max()
+    }
+
     /// A customer's holds by counter.
     pub fn totals(&self, customer: u32, now: Timestamp) -> BTreeMap<HeldCounter, HeldTotal> {
         if self.expiries.from(|(expires, _)| *expires <= now).next().is_none() {

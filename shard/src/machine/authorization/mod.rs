@@ -10,3 +10,6 @@ pub mod rater;
 pub mod round;
 pub mod screening;
 pub mod totals;
+
+#[cfg(test)]
+mod round_test;

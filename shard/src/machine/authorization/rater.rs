@@ -11,11 +11,11 @@ use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::plans::grants::Grant;
 use crate::billing::plans::plan_terms::User;
-use crate::billing::standing::cap_totals::{CapTotal, cap_totals};
+use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
 use crate::billing::standing::entitlements::CurrentEntitlements;
 use crate::billing::standing::merging::{merge_accounts, tolerance};
 use crate::contract::terms::{Clause, Mechanism};
-use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
+use crate::machine::invoicing::fold_source::FoldCounter;
 use crate::machine::invoicing::wallets::Wallets;
 use crate::pricing::catalogue::SkuIndex;
 
@@ -49,14 +49,6 @@ pub struct Remainder<'r, T> {
     pub left: T,
 }
 
-impl FoldSource {
-    #[doc(hidden)]
-    pub fn has_caps(&self, now: Timestamp) -> bool {
-        let contract = self.contract.as_ref().map(|rated| &*rated.contract);
-        !CurrentEntitlements::at((contract, &self.catalogue, &self.hierarchy), self.cycle, now).caps.is_empty()
-    }
-}
-
 impl<'a> Rater<'a> {
     pub fn new(mut input: FoldInput<'a>, now: Timestamp) -> Rater<'a> {
         let entitlements =
@@ -87,7 +79,7 @@ impl<'a> Rater<'a> {
             let counters = counters.iter().copied().chain(pending.iter().map(FoldCounter::borrowed)).collect();
             let input = FoldInput { counters, ..self.input.clone() };
             let standing = self.rate(&input)?;
-            let bills = (&standing.bills[..], &self.used_up_credits(&standing)[..]);
+            let bills = (&standing.bills[..], self.displaced_funds(&standing)?);
             let caps = cap_totals((&input, &self.terms.plans, self.now), &self.entitlements.caps, bills);
             Ok(Standing { caps, ..standing })
         };
@@ -178,6 +170,22 @@ impl<'a> Rater<'a> {
     pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<Standing, FoldError> {
         let (bills, grants_left) = self.terms.fold(input, &mut FoldMemory::default())?;
         Ok(Standing { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
+    }
+
+    /// The money that usage has taken from fees, which happens when a balance runs out. A bill divides a balance by
+    /// the size of its charges, but caps must put fees first, or less usage could be denied where more is allowed.
+    fn displaced_funds(&self, standing: &Standing) -> Result<Money, FoldError> {
+        // Rounding can leave a fraction of a balance unused.
+        let runs_out = || self.funds().any(|(clause, _)| standing.wallets.left(clause) < Some(Money::ONE));
+        if !(self.entitlements.has_unfunded_cap() && runs_out()) {
+            return Ok(Money::ZERO);
+        }
+        let fees = FeeTotals::of(&standing.bills);
+        if fees.unfunded == 0 {
+            return Ok(Money::ZERO);
+        }
+        let without_usage = FeeTotals::of(&self.rate(&self.input)?.bills);
+        Ok(Money((without_usage.funded - fees.funded).clamp(0, fees.unfunded)))
     }
 
     /// The credits that run out in this cycle.

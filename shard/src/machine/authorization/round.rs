@@ -160,9 +160,10 @@ impl<'a> Round<'a> {
             }
         }
 
-        // A repeated call gets its first answer, whatever has changed since.
+        // A repeated call gets its first answer, whatever has changed since, until its holds are settled.
         let is_duplicate = new.is_empty() && !call.records.is_empty();
-        if !is_duplicate {
+        let is_counted = |record| approvals.earlier(record).is_some_and(|earlier| earlier.expires.is_none());
+        if !is_duplicate || !counts && screened.records.iter().any(is_counted) {
             let mut denial = self.check_terms(call, screened, &new)?;
             let holds = new.iter().map(|record| &record.hold);
             if denial.is_none() && checks_caps && !new.is_empty() {
@@ -178,10 +179,10 @@ impl<'a> Round<'a> {
             let (earlier, hashes) = (approvals.earlier(record), record.hold.hashes);
             if counts && record.earlier.is_none_or(|earlier| earlier.expires.is_some()) {
                 approvals.counted.entry(record.key).or_insert((sent, Vec::new())).1.push(position);
-                approvals.ids.insert(record.key, EarlierRecord { hashes, expires: None });
+                approvals.ids.insert(record.key, EarlierRecord { hashes, expires: None, may_have_settled: false });
             } else if earlier.is_none() {
                 approvals.holds.push(&record.hold);
-                approvals.ids.insert(record.key, EarlierRecord { hashes, expires: Some(record.hold.expires) });
+                approvals.ids.insert(record.key, EarlierRecord::held(&record.hold));
             }
         }
         let expires = screened.records.iter().filter_map(|record| approvals.earlier(record)?.expires).min();
@@ -292,10 +293,10 @@ impl Approvals<'_> {
     }
 }
 
-/// A hold may have been settled with any quantity. Everything else must repeat the earlier content.
+/// A hold may have been settled with another quantity. Everything else must repeat the earlier content.
 fn check_same(record: &ScreenedRecord, earlier: EarlierRecord, counts: bool) -> Result<(), Refusal> {
     let (Hold { id, hashes, .. }, is_held) = (&record.hold, earlier.expires.is_some());
-    if *hashes == earlier.hashes || hashes.0 == earlier.hashes.0 && !is_held && !counts {
+    if *hashes == earlier.hashes || hashes.0 == earlier.hashes.0 && earlier.may_have_settled && !counts {
         return Ok(());
     }
     let (state, advice) = match is_held {

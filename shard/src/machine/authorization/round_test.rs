@@ -41,7 +41,15 @@ impl TestShard {
             amount: None,
         };
         let (customer, account, records) = (account("acme"), account(name), vec![record]);
-        AuthorizationCall { customer, account, records, feature: None, ttl_seconds: Some(60), is_dry_run: false, wants_balances: false }
+        AuthorizationCall {
+            customer,
+            account,
+            records,
+            feature: None,
+            ttl_seconds: Some(60),
+            is_dry_run: false,
+            wants_balances: false,
+        }
     }
 
     pub(in crate::machine) fn round(&mut self, calls: &[AuthorizationCall]) -> RoundResult<()> {
@@ -135,7 +143,10 @@ fn ids_on_disk_are_recognised() {
     let calls = Vec::from_iter((0..100).map(|number| counting(shard.call("b", number, 1))));
     calls.chunks(2).for_each(|pair| assert_eq!(shard.answers(pair), "yes yes"));
     assert!(!shard.state.id_runs().runs.is_empty());
-    assert_eq!(shard.answers(&[calls[0].clone(), shard.call("b", 1, 9), counting(shard.call("b", 2, 9))]), "again again ID_REUSED");
+    assert_eq!(
+        shard.answers(&[calls[0].clone(), shard.call("b", 1, 9), counting(shard.call("b", 2, 9))]),
+        "again again ID_REUSED"
+    );
     assert_eq!(shard.bytes_of("b"), [100, 0]);
 }
 

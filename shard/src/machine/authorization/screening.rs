@@ -55,6 +55,8 @@ pub(super) struct EarlierRecord {
     pub hashes: (u32, u32),
     /// `None` if it is counted.
     pub expires: Option<Timestamp>,
+    /// It is counted, and not known to have another time.
+    pub may_have_settled: bool,
 }
 
 struct Screener<'s> {
@@ -64,9 +66,13 @@ struct Screener<'s> {
     now: Timestamp,
 }
 
-impl From<IdEntry> for EarlierRecord {
-    fn from(entry: IdEntry) -> Self {
-        EarlierRecord { hashes: (entry.series, entry.content), expires: None }
+impl EarlierRecord {
+    pub fn held(hold: &Hold) -> EarlierRecord {
+        EarlierRecord { hashes: hold.hashes, expires: Some(hold.expires), may_have_settled: false }
+    }
+
+    fn counted(entry: IdEntry, may_have_settled: bool) -> EarlierRecord {
+        EarlierRecord { hashes: (entry.series, entry.content), expires: None, may_have_settled }
     }
 }
 
@@ -89,7 +95,7 @@ impl Screening {
     pub fn add_findings(&mut self, findings: &IdFindings) {
         for record in self.calls.iter_mut().flatten().flat_map(|call| &mut call.records) {
             let key = run_key(self.slot, record.key);
-            record.earlier = findings.find(key).map(EarlierRecord::from).or(record.earlier);
+            record.earlier = findings.find(key).map(|entry| EarlierRecord::counted(entry, true)).or(record.earlier);
             if findings.unreadable.binary_search(&key).is_ok() {
                 let detail = "a damaged file of record ids prevents the check for duplicates; use the current time";
                 record.refusal = Some(Refusal::new(Reason::IdTooOld, detail));
@@ -130,8 +136,10 @@ impl<'s> Screener<'s> {
 
         let (key, recent, second) = (hold.key(self.customer), &data.deduplication.recent, second_of(record.start));
         let held = data.holds.as_ref().and_then(|table| table.get(&key, self.now));
-        let held = held.map(|hold| EarlierRecord { hashes: hold.hashes, expires: Some(hold.expires) });
-        let earlier = held.or_else(|| recent.find(&index.recent, key.1).map(EarlierRecord::from));
+        let earlier = held.map(EarlierRecord::held).or_else(|| {
+            let counted = recent.find_with_time(&index.recent, key.1)?;
+            Some(EarlierRecord::counted(counted.entry, counted.second == second))
+        });
         let sealed = recent.sealed(&index.recent, id_owner(producer_hash(producer), self.customer));
         if earlier.is_none() && sealed.is_some_and(|mark| second <= mark.until) {
             probes.push(IdProbe { slot: data.slot, second, key: run_key(data.slot, key.1) });

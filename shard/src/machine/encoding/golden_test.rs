@@ -126,7 +126,7 @@ fn history() -> Vec<TestShard> {
     let document = hierarchy("globex", "2024-09", r#","accounts":[{"id":"g"},{"id":"h"}]"#);
     store.shard.ok(Command::PutHierarchy { document, job: String::new() }.if_match(&account("globex"), &etag));
 
-    store.shard.ok(Command::CreateCustomer { document: hierarchy("solo", "2024-11", ""), job: "solo".to_owned() });
+    store.shard.ok(Command::CreateCustomer { document: hierarchy("solo", "2024-10", ""), job: "solo".to_owned() });
 
     // A round holds one record and counts another.
     let mut calls = [1, 2].map(|number| store.shard.call("solo", number, 5));

@@ -18,6 +18,7 @@ use crate::billing::invoicing::kind::{Cause, Kind, Void};
 use crate::billing::invoicing::run_documents::RatingRun;
 use crate::billing::invoicing::top_up::top_up_invoices;
 use crate::billing::invoicing::void::credit_note;
+use crate::billing::standing::entitlements::CurrentEntitlements;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
 use crate::machine::state::CatalogueVersion;
@@ -108,6 +109,13 @@ impl FoldSource {
             || contract.is_some_and(|own| !own.subscriptions.is_empty())
             || contract.is_some_and(|own| !own.balances(self.hierarchy.payers(), 1).is_empty())
             || prices.any(|price| price.period == PoolPeriod::ContractYear)
+    }
+
+    /// Whether authorizations depend on the customer's balances.
+    #[doc(hidden)]
+    pub fn has_unfunded_cap(&self, now: Timestamp) -> bool {
+        let contract = self.contract.as_ref().map(|rated| &*rated.contract);
+        CurrentEntitlements::at((contract, &self.catalogue, &self.hierarchy), self.cycle, now).has_unfunded_cap()
     }
 
     /// Adds what bills that are made before these will post.

@@ -1,4 +1,4 @@
-//! The balances of credits and prepayments, for queries and for automatic top-ups alike.
+//! The balances of credits and prepayments, for queries, alerts and automatic top-ups alike.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,13 @@ use crate::contract::terms::{Clause, Mechanism};
 pub struct Wallets(BTreeMap<BalanceKey, Money>);
 
 impl Wallets {
-    /// The balances after an interim bill at `now`. Renewals and minimums that are not due yet do not count.
-    /// `documents` include those that the cycle has so far.
+    /// The balances after an interim bill at `now`. Charges that are not due yet count only under an `unfunded` cap,
+    /// which stops usage when the close would leave nothing. `documents` include those that the cycle has so far.
     pub fn at(source: &FoldSource, documents: &[BillBody], now: Timestamp) -> Result<Wallets, FoldError> {
-        let input = FoldInput { interim: true, until: now, ..after(source.input(), documents) };
+        let mut input = after(source.input(), documents);
+        if !source.has_unfunded_cap(now) {
+            (input.interim, input.until) = (true, now);
+        }
         Ok(Wallets::after(&input, &fold(&input)?))
     }
 

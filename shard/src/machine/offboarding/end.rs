@@ -80,7 +80,7 @@ fn check_day(data: &SlotData, row: &RootRow, day: Timestamp, now: Timestamp) -> 
         .map_err(|why| Refusal::new(Reason::InvalidValue, why))
 }
 
-/// The earliest end date that leaves no counted usage and no bill after the end, and the reason for it.
+/// The earliest end date that leaves no counted or held usage and no bill after the end, and the reason for it.
 fn earliest_end(data: &SlotData, row: &RootRow, now: Timestamp) -> (Timestamp, String) {
     let (cycles, calendar) = (&row.cycles, &row.hierarchy.calendar);
     let second_day = |cycle| Timestamp(calendar.start(cycle).0 + DAY);
@@ -92,7 +92,11 @@ fn earliest_end(data: &SlotData, row: &RootRow, now: Timestamp) -> (Timestamp, S
     let billed = billed.map(|cycle| (second_day(cycle), format!("it has a bill in cycle {cycle}")));
     let used = last_day_with_usage(data, row, now)
         .map(|day| (day.plus(1).start(), format!("it has usage dated {day} or later")));
-    billed.into_iter().chain(used).fold(start, Ord::max)
+    let customer = data.root_number(&row.hierarchy.root).ok();
+    let held = data.holds.as_ref().zip(customer).and_then(|(holds, customer)| holds.latest_time(customer, now));
+    let held = held.map(|time| Day::of(calendar.local(time)));
+    let held = held.map(|day| (day.plus(1).start(), format!("it has authorized usage dated {day}")));
+    billed.into_iter().chain(used).chain(held).fold(start, Ord::max)
 }
 
 /// The latest day of the open cycles that has usage. A monthly counter has no days, so it stands for its first.

@@ -83,7 +83,12 @@ async fn read(
     let (shard, mut read) = wire::read_of(context, &root, freshness).await?;
     Arc::make_mut(&mut read.view).expand(&root)?;
     let (cycles, now) = (read.view.cycles(&root)?, caller::now(context));
-    let cycle = wire::cycle_in(cycle)?.unwrap_or_else(|| cycles.calendar.cycle_at(now).max(cycles.open));
+    let (named, current) = (wire::cycle_in(cycle)?, cycles.calendar.cycle_at(now).max(cycles.open));
+    if let Some(last) = cycles.last().filter(|last| named.is_none() && *last < current) {
+        let detail = format!("customer '{root}' has ended; read the bills or the estimate of its last cycle, {last}");
+        return Err(Refusal::new(Reason::CycleNotOpen, detail).into());
+    }
+    let cycle = named.unwrap_or(current);
     if cycle < cycles.open {
         let detail = format!("cycle {cycle} is no longer open; request {} or a later cycle", cycles.open);
         return Err(Refusal::new(Reason::CycleClosed, detail).into());

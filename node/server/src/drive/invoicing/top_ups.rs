@@ -12,7 +12,8 @@ use reckoner_shard::machine::command::CommandOutcome;
 use reckoner_shard::placement::slot_of;
 
 use crate::base::workers;
-use crate::replica::billing::{self, FoldScope};
+use crate::replica::authorization::sources;
+use crate::replica::billing;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
@@ -42,7 +43,7 @@ async fn buy(
             tokio::time::sleep(BILL_WAIT).await;
             continue;
         };
-        let source = billing::source(context, &view, root, cycle, FoldScope::Balances).await?.fold;
+        let source = sources::without_holds(context, (&view, root), cycle, view.stamp).await?.fold;
         let (cluster, blobs) = (context.cluster, context.catalogues.clone());
         let due = move || view.top_up_command((&source, &documents), cluster, blobs.as_ref());
         let Some(command) = workers::run(context.workers.as_ref(), due).await?? else { break };

@@ -11,17 +11,17 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::Source;
-use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
-use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs;
+use reckoner_shard::machine::wallets::Wallets;
 use tokio::time::{Instant, sleep};
 
 use crate::base::workers;
+use crate::replica::authorization::sources;
 use crate::replica::billing::{self, FoldScope};
 use crate::replica::shard::Shard;
 use crate::routing::books;
@@ -209,7 +209,7 @@ fn limits_passed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
     actions
 }
 
-/// The sum of the credits and prepayments that can still be used. Holds do not count.
+/// The sum of the credits and prepayments that can still be used.
 async fn balance_of(
     context: &Arc<Context>,
     view: &Arc<View>,
@@ -217,13 +217,14 @@ async fn balance_of(
     cycle: CycleId,
     now: Timestamp,
 ) -> Result<MeasuredValue, String> {
-    let source = billing::source(context, view, root, cycle, FoldScope::Balances).await.map_err(|why| why.detail)?;
+    let source = sources::without_holds(context, (view, root), cycle, now).await.map_err(|why| why.detail)?;
     let measure = move || {
-        let rater = Rater::new(after(source.fold.input(), &source.earlier), now);
-        let (wallets, today) =
-            (rater.current_wallets().map_err(|error| error.to_string())?, source.fold.hierarchy.calendar.local(now));
-        let usable = rater.funds().filter(|(clause, _)| clause.days.iter().all(|days| days.contains(today)));
-        let left = usable.filter_map(|(clause, _)| wallets.left(clause)).map(|left| left.0).sum();
+        let wallets = Wallets::at(&source.fold, &source.earlier, now).map_err(|error| error.to_string())?;
+        let (calendar, contract) = (&source.fold.hierarchy.calendar, &source.fold.contract);
+        let usable = contract.iter().flat_map(|rated| &rated.contract.clauses).filter(|clause| {
+            clause.is_active(cycle, calendar) && clause.days.iter().all(|days| days.contains(calendar.local(now)))
+        });
+        let left = usable.filter_map(|clause| wallets.left(clause)).map(|left| left.0).sum();
         Ok(MeasuredValue::Balance(source.fold.catalogue.currency, Money(left)))
     };
     workers::run(context.workers.as_ref(), measure).await.map_err(|lost| lost.to_string())?

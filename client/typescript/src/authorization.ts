@@ -6,7 +6,6 @@ import type { AuthorizeReply } from "./api.js";
 import { messageOf, Unavailable } from "./errors.js";
 import type { Logger } from "./log.js";
 import { entryOf, type RecordArguments, type RecordOptions } from "./record.js";
-import type { Transport } from "./transport.js";
 import { entriesOf, exact, spell, type Quantity } from "./values.js";
 
 export interface AuthorizeOptions extends Omit<RecordOptions, "corrects"> {
@@ -29,7 +28,14 @@ export interface AuthorizeOptions extends Omit<RecordOptions, "corrects"> {
 
 /** The parts of a client that an authorization needs. */
 export interface Connection {
-  transport: Transport;
+  /** Not the class, whose declaration would make applications need Node's types. */
+  transport: {
+    call(
+      request: { verb: string; path: string; headers: Record<string, string>; body?: string },
+      patienceMs: number,
+      isDeadline: boolean,
+    ): Promise<unknown>;
+  };
   producer: string;
   logger: Logger;
   queue: (...record: RecordArguments) => Promise<unknown>;
@@ -72,16 +78,22 @@ export async function authorize(connection: Connection, options: AuthorizeOption
   const { transport, producer, logger, queue } = connection;
   const idOf = (meter: string): string => (meters.length > 1 ? `${spell(id)}/${meter}` : spell(id));
   const call = (verb: string, query: object, body?: string): Promise<unknown> => {
-    const parameters = new URLSearchParams(entriesOf(query).map(([name, value]) => [name, spell(value)] as [string, string]));
+    const parameters = new URLSearchParams(
+      entriesOf(query).map(([name, value]) => [name, spell(value)] as [string, string]),
+    );
     const headers: Record<string, string> = body ? { "content-type": "application/json" } : {};
     return transport.call({ verb, path: `/v1/authorizations?${parameters}`, headers, body }, timeoutMs, true);
   };
 
-  const events = meters.map((meter) => entryOf(producer, meter, account, usage[meter], { ...fields, id: idOf(meter), time }));
+  const events = meters.map((meter) =>
+    entryOf(producer, meter, account, usage[meter], { ...fields, id: idOf(meter), time }),
+  );
   const query = { feature, ttl, count, dry_run: dryRun, account: meters.length ? undefined : account };
-  const decision = (await call("POST", query, `[${events.map((event) => event.line).join()}]`).catch((error: unknown) => {
-    if (!(error instanceof Unavailable && onUnavailable === "allow")) throw error;
-  })) as AuthorizeReply | undefined;
+  const decision = (await call("POST", query, `[${events.map((event) => event.line).join()}]`).catch(
+    (error: unknown) => {
+      if (!(error instanceof Unavailable && onUnavailable === "allow")) throw error;
+    },
+  )) as AuthorizeReply | undefined;
   if (decision && !decision.allowed) throw new Denied(decision);
 
   const open = new Set(dryRun || (count && decision) ? [] : meters);
@@ -111,7 +123,10 @@ export async function authorize(connection: Connection, options: AuthorizeOption
 }
 
 /** Settles the hold after the work, or releases it if the work throws. */
-export async function workUnder<Result>(hold: Authorization, work: (hold: Authorization) => Result): Promise<Awaited<Result>> {
+export async function workUnder<Result>(
+  hold: Authorization,
+  work: (hold: Authorization) => Result,
+): Promise<Awaited<Result>> {
   try {
     const result = await work(hold);
     await hold.settle();

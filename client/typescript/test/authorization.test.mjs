@@ -21,7 +21,7 @@ test("the work's quantity settles the event that was authorized", LIMIT, async (
 });
 
 test("an error and a quantity of zero release their holds", LIMIT, async (t) => {
-  const node = await fakeNode(t, { status: 200, json: { allowed: true, events: [] } });
+  const node = await fakeNode(t, { status: 200, json: { ...accepted().json, allowed: true } });
   const { reckoner } = clientOf(t, node.url, { producer: "gw" });
   await assert.rejects(
     reckoner.authorize(images, (hold) => (hold.usage.misspelt = 1)),
@@ -33,7 +33,9 @@ test("an error and a quantity of zero release their holds", LIMIT, async (t) => 
     calls(node).filter((call) => call.startsWith("DELETE")),
     ["r7", "r7%2Foutput"].map((id) => `DELETE /v1/authorizations?account=a%26b&source=gw&id=${id}`),
   );
-  const reported = node.requests.filter(({ url }) => url.startsWith("/v1/events")).flatMap(({ body }) => JSON.parse(body));
+  const reported = node.requests
+    .filter(({ url }) => url.startsWith("/v1/events"))
+    .flatMap(({ body }) => JSON.parse(body));
   assert.deepEqual(
     reported.map(({ id }) => id),
     ["r7/input"],
@@ -52,7 +54,10 @@ test("usage that is allowed without a decision is still reported", LIMIT, async 
   for (const count of [false, true]) {
     const node = await fakeNode(t, failed(503, { "retry-after": "30" }), accepted());
     const { reckoner } = clientOf(t, node.url);
-    assert.equal(await reckoner.authorize({ ...images, count, onUnavailable: "allow" }, (hold) => hold.decision), undefined);
+    assert.equal(
+      await reckoner.authorize({ ...images, count, onUnavailable: "allow" }, (hold) => hold.decision),
+      undefined,
+    );
     await reckoner.flush();
     assert.deepEqual(node.ids(), ["r7", "r7"]);
   }

@@ -240,9 +240,9 @@ class AuthorizationTest(ShopTest):
         event = self.event(110)
         self.ask(event)
         self.assertIn("authorized usage", self.shop.attempt("customers end acme --on 2026-09-03").stderr)
-        self.shop.request("POST /v1/customers/acme/end", {})
-        self.report(event)
-        self.assertEqual(self.shop.json("customers totals acme")["balances"][0]["left"], "17.10")
+        self.assertEqual(self.shop.request("POST /v1/customers/acme/end", {})["ends_on"], "2026-09-04")
+        self.assertEqual(self.shop.request("POST /v1/events", [event])["counts"], {"accepted": 1})
+        self.assertIn("has ended", self.shop.attempt("customers totals acme").stderr)
 
     def test_a_suspended_payer_is_denied(self):
         self.report(self.event(500))

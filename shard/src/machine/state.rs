@@ -1,13 +1,12 @@
 //! State: the tables of one shard, by slot, and nothing that could be computed from them except look-ups. What changes
 //! them lives in [`super::apply`] and the files that it calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use super::authorization::holds::{HoldTable, UnheldRecords};
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
-use super::customers::packing::PackingQueue;
 use super::customers::profile_table::ProfileTable;
 pub use super::customers::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
 use super::customers::roots::Roots;
@@ -345,6 +344,20 @@ impl LiveSlot {
     pub fn freeze(&mut self) -> Arc<SlotData> {
         self.frozen.get_or_insert_with(|| Arc::new(self.data.freeze())).clone()
     }
+}
+
+/// The customers that wait to be packed, by slot and number.
+#[derive(Debug, Default)]
+pub(super) struct PackingQueue {
+    /// Those of the previous period.
+    pub used: BTreeSet<(Slot, u32)>,
+    pub idle: Vec<(Slot, u32)>,
+    /// Those that were only read, oldest first, each after its period and before its packed size.
+    pub read: VecDeque<(u64, (Slot, u32), usize)>,
+    pub read_bytes: usize,
+    pub period: u64,
+    /// How many more customers a check for due work may unpack.
+    pub budget: Option<usize>,
 }
 
 /// One shard.

@@ -7,11 +7,14 @@ use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use reckoner_client::client::{Authorization, Client};
+use reckoner_client::error::Error;
 use reckoner_client::proto::{
-    AllowanceRequest, CycleTotalsRequest, GrantCreditRequest, PushRowsRequest, ReleaseAuthorizationRequest, VerdictKind,
+    AllowanceReply, AllowanceRequest, CycleTotalsRequest, GrantCreditRequest, PushRowsRequest,
+    ReleaseAuthorizationRequest, VerdictKind,
 };
 use reckoner_client::wire::usage::row;
 use reckoner_shard::base::money::{Money, Quantity};
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::usage::record::UsageRecord;
 use serde_json::json;
 
@@ -54,22 +57,27 @@ impl Gateway<'_> {
         prices["issuer"] = json!({ "name": NAME });
         let (cycles, caps) = (json!({ "first": first, "close": "manual" }), json!([{ "id": "paid", "unfunded": "0" }]));
         let hierarchy = json!({ "kind": "Hierarchy", "customer": NAME, "catalogue": NAME, "cycles": cycles });
-        let contract = json!({ "kind": "Contract", "customer": NAME, "effective": first, "caps": caps });
-        submit(&client, NAME.to_owned(), vec![prices, hierarchy, contract], "done").await?;
+        submit(&client, NAME.to_owned(), vec![prices, hierarchy], "done").await?;
+        let put_contract = async |cycle: CycleId| {
+            let contract = json!({ "kind": "Contract", "customer": NAME, "effective": cycle, "caps": caps });
+            submit(&client, format!("{NAME}-{cycle}"), vec![contract], "done").await
+        };
+        // The first cycle may be closed already.
+        if put_contract(first).await.is_err() {
+            put_contract(first.next()).await?;
+        }
 
         for wave in (1..=WAVES_MAX).take_while(|wave| *wave <= 2 || self.world.stormy()) {
-            let [customer, id, amount, effective] =
-                [NAME.to_owned(), format!("credit-{wave}"), CREDIT.to_string(), first.to_string()];
-            let request = GrantCreditRequest { customer, id, amount, effective, ..GrantCreditRequest::default() };
-            insist(async || client.grant_credit(request.clone()).await).await?;
-            self.race(wave).await?;
+            self.grant(wave, first).await?;
+            self.race(wave, first.next()).await?;
             tokio::time::sleep(Duration::from_millis(self.random.random_range(0..3_000))).await;
             self.end_some_holds().await?;
         }
         for cycle in [first, first.next()] {
             let mut request = CycleTotalsRequest::default();
             (request.customer, request.cycle) = (NAME.to_owned(), cycle.to_string());
-            let totals = insist(async || client.cycle_totals(request.clone()).await).await?.totals;
+            let reply = unless_closed(insist(async || client.cycle_totals(request.clone()).await).await)?;
+            let totals = reply.map(|reply| reply.totals).unwrap_or_default();
             if totals.iter().any(|payer| payer.total != "0.00") {
                 return Err(format!("usage of {cycle} is not funded: {totals:?}").into());
             }
@@ -77,7 +85,21 @@ impl Gateway<'_> {
         Ok(())
     }
 
-    async fn race(&mut self, wave: i128) -> turmoil::Result {
+    /// The credit starts in the oldest cycle that is open.
+    async fn grant(&self, wave: i128, first: CycleId) -> turmoil::Result {
+        for cycle in [first, first.next()] {
+            let [customer, id, amount, effective] =
+                [NAME.to_owned(), format!("credit-{wave}"), CREDIT.to_string(), cycle.to_string()];
+            let request = GrantCreditRequest { customer, id, amount, effective, ..GrantCreditRequest::default() };
+            if unless_closed(insist(async || self.clients[0].grant_credit(request.clone()).await).await)?.is_some() {
+                return Ok(());
+            }
+        }
+        Err("no cycle takes a credit".into())
+    }
+
+    /// The balances of the `last` cycle reflect the usage and the holds of both cycles.
+    async fn race(&mut self, wave: i128, last: CycleId) -> turmoil::Result {
         let now = self.world.now();
         let call = async |(number, client): (usize, &Client)| -> turmoil::Result<_> {
             let record: UsageRecord = serde_json::from_value(json!({
@@ -86,16 +108,18 @@ impl Gateway<'_> {
             }))?;
             let (mut request, counts) = (Authorization::new(NAME, vec![record.clone()]).request(), number % 4 == 0);
             (request.count, request.ttl) = (counts, (!counts).then_some(3_600));
-            Ok((record, counts, insist(async || client.authorize(request.clone()).await).await?))
+            Ok((record, counts, unless_closed(insist(async || client.authorize(request.clone()).await).await)?))
         };
-        for (record, counts, reply) in try_join_all(self.clients.iter().cycle().take(9).enumerate().map(call)).await? {
-            let credits = reply.left.iter().filter(|row| row.kind == "credit");
-            let left: i128 = credits.flat_map(|row| row.left().parse::<Money>()).map(|left| left.0).sum();
+        let answers = try_join_all(self.clients.iter().cycle().take(9).enumerate().map(call)).await?;
+        let balances = self.allowance(0, &last.to_string()).await?.allowances;
+        let left: i128 = balances.iter().flat_map(|row| row.left().parse::<Money>()).map(|left| left.0).sum();
+        for (record, counts, reply) in answers {
+            let Some(reply) = reply else { continue };
             match (reply.allowed, counts) {
                 (true, true) => self.counted += UNITS,
                 (true, false) => self.held.push(record),
                 _ if reply.cap() == "paid" && left < UNITS * Money::ONE.0 => {}
-                _ => return Err(format!("{} is denied without cause: {reply:?}", record.id).into()),
+                _ => return Err(format!("{} at {now} is denied despite {balances:?}: {reply:?}", record.id).into()),
             }
         }
         match (self.counted + UNITS * self.held.len() as i128, wave * CREDIT) {
@@ -106,11 +130,16 @@ impl Gateway<'_> {
         }
     }
 
+    async fn allowance(&self, client: usize, cycle: &str) -> turmoil::Result<AllowanceReply> {
+        let request = AllowanceRequest { customer: NAME.to_owned(), cycle: cycle.to_owned(), ..Default::default() };
+        let (client, customer) = (&self.clients[client], NAME.parse()?);
+        Ok(insist(async || client.allowance(&customer, request.clone()).await).await?)
+    }
+
     /// Checks that all holds are there, and then keeps, releases or settles each.
     async fn end_some_holds(&mut self) -> turmoil::Result {
-        let (client, customer) = (&self.clients[self.random.random_range(0..3)], NAME.parse()?);
-        let request = AllowanceRequest { customer: NAME.to_owned(), ..AllowanceRequest::default() };
-        let listed = insist(async || client.allowance(&customer, request.clone()).await).await?.holds;
+        let turn = self.random.random_range(0..3);
+        let (client, listed) = (&self.clients[turn], self.allowance(turn, "").await?.holds);
         for record in std::mem::take(&mut self.held) {
             if listed.iter().all(|hold| hold.id != record.id) {
                 return Err(format!("the hold {} is lost", record.id).into());
@@ -133,5 +162,13 @@ impl Gateway<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// Other actors close the first cycle of all customers at any time after its end.
+fn unless_closed<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+    match answer {
+        Err(Error::Refused { code, .. }) if ["CYCLE_CLOSED", "EFFECTIVE_TOO_EARLY"].contains(&&*code) => Ok(None),
+        answer => answer.map(Some),
     }
 }

@@ -30,13 +30,13 @@ use Confinement::{ByCustomer, Closed, Open};
 /// The first letters of the roles that may make the calls.
 const TABLE: [(&str, Confinement, &str); 59] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
-    ("P", Open, "Usage.PushRows"),
+    ("P", Open, "Usage.PushRows Authorizations.Authorize Authorizations.Release"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars"),
     ("PRBOA", Closed, "Usage.ListRefusals"),
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),
     ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
-    ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties"),
+    ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties Authorizations.Totals"),
     ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments Profiles.Show"),
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue Reports.Summary Reports.SummaryPart"),

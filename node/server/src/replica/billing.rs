@@ -160,12 +160,12 @@ pub async fn expected(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<Vec<ExpectedPostings>, Refusal> {
-    expected_with(resources, view, root, cycle, &Outstanding::default()).await
+    expected_with(resources, view, root, cycle, &UnbilledUsage::default()).await
 }
 
 /// Usage of earlier cycles that needs its share of the balances, although no bill for it is due first.
 #[derive(Default)]
-pub(crate) struct Outstanding {
+pub(crate) struct UnbilledUsage {
     pub held: PendingUsage,
     /// All late usage counts, even if its correction comes after the cycle's own bill.
     pub has_late: bool,
@@ -176,7 +176,7 @@ pub(crate) async fn expected_with(
     view: &Arc<View>,
     root: &AccountId,
     cycle: CycleId,
-    outstanding: &Outstanding,
+    outstanding: &UnbilledUsage,
 ) -> Result<Vec<ExpectedPostings>, Refusal> {
     let (mut expected, cycles) = (Vec::<ExpectedPostings>::new(), view.cycles(root)?);
     let mut queue = VecDeque::from(to_come(&cycles, cycle));

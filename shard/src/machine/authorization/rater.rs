@@ -33,7 +33,7 @@ pub struct Rater<'a> {
 }
 
 /// A cycle as it would close without further usage.
-pub struct Standing {
+pub struct CycleStanding {
     pub bills: Vec<BillBody>,
     pub wallets: Wallets,
     grants_left: Vec<Quantity>,
@@ -74,16 +74,16 @@ impl<'a> Rater<'a> {
     }
 
     /// The standing with some further usage.
-    pub fn standing(&self, pending: &[FoldCounter]) -> Result<Standing, FoldError> {
+    pub fn standing(&self, pending: &[FoldCounter]) -> Result<CycleStanding, FoldError> {
         let rate = |counters: &[Counter<'a>]| {
             let counters = counters.iter().copied().chain(pending.iter().map(FoldCounter::borrowed)).collect();
             let input = FoldInput { counters, ..self.input.clone() };
             let standing = self.rate(&input)?;
             let bills = (&standing.bills[..], self.displaced_funds(&standing)?);
             let caps = cap_totals((&input, &self.terms.plans, self.now), &self.entitlements.caps, bills);
-            Ok(Standing { caps, ..standing })
+            Ok(CycleStanding { caps, ..standing })
         };
-        let is_decisive = |standing: &Standing| {
+        let is_decisive = |standing: &CycleStanding| {
             let mut caps = self.entitlements.caps.iter().zip(&standing.caps);
             let tolerance = tolerance(self.counters.len()).0;
             self.used_up_credits(standing).is_empty()
@@ -117,7 +117,7 @@ impl<'a> Rater<'a> {
     /// The caps that apply to an account, or all. Each comes with whether it limits only unfunded charges.
     pub fn caps(
         &self,
-        standing: &Standing,
+        standing: &CycleStanding,
         user: Option<User<'_>>,
     ) -> impl Iterator<Item = (Remainder<'a, Money>, bool)> {
         let caps = self.entitlements.caps.iter().zip(&standing.caps);
@@ -132,7 +132,7 @@ impl<'a> Rater<'a> {
     /// cycle, only those that can be used now. Each comes with one of its SKUs.
     pub fn allowances(
         &self,
-        standing: &Standing,
+        standing: &CycleStanding,
         user: Option<User<'_>>,
         sku: Option<SkuIndex>,
     ) -> impl Iterator<Item = (Remainder<'_, Quantity>, SkuIndex)> {
@@ -167,14 +167,14 @@ impl<'a> Rater<'a> {
     }
 
     /// A standing without the totals of its caps.
-    pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<Standing, FoldError> {
+    pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<CycleStanding, FoldError> {
         let (bills, grants_left) = self.terms.fold(input, &mut FoldMemory::default())?;
-        Ok(Standing { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
+        Ok(CycleStanding { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
     }
 
     /// The money that usage has taken from fees, which happens when a balance runs out. A bill divides a balance by
     /// the size of its charges, but caps must put fees first, or less usage could be denied where more is allowed.
-    fn displaced_funds(&self, standing: &Standing) -> Result<Money, FoldError> {
+    fn displaced_funds(&self, standing: &CycleStanding) -> Result<Money, FoldError> {
         // Rounding can leave a fraction of a balance unused.
         let runs_out = || self.funds().any(|(clause, _)| standing.wallets.left(clause) < Some(Money::ONE));
         if !(self.entitlements.has_unfunded_cap() && runs_out()) {
@@ -189,7 +189,7 @@ impl<'a> Rater<'a> {
     }
 
     /// The credits that run out in this cycle.
-    pub(super) fn used_up_credits(&self, standing: &Standing) -> Vec<&'a Clause> {
+    pub(super) fn used_up_credits(&self, standing: &CycleStanding) -> Vec<&'a Clause> {
         let credits =
             self.funds().map(|(clause, _)| clause).filter(|clause| matches!(clause.mechanism, Mechanism::Credit(_)));
         let lines = || standing.bills.iter().flat_map(|bill| &bill.balances);

@@ -6,8 +6,8 @@ use super::call::{AuthorizationCall, Denial, ExpectedRecord};
 use super::change::{HoldAction, HoldChange};
 use super::holds::Hold;
 use super::pending::PendingUsage;
-use super::rater::{MERGED_COUNTERS_MIN, Rater, Standing};
-use super::screening::{EarlierRecord, ScreenedCall, ScreenedRecord, Screening};
+use super::rater::{CycleStanding, MERGED_COUNTERS_MIN, Rater};
+use super::screening::{EarlierRecord, ScreenedCall, ScreenedRecord, ScreenedRound};
 use crate::base::id::Slot;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -28,7 +28,7 @@ const SHARE_ROUNDING: Money = Money(1_000);
 pub type OpenCycle = (FoldSource, Vec<BillBody>);
 
 /// Lists the balances that a call reports.
-pub type BalanceLister<'l, B> = &'l dyn Fn(&Rater<'_>, &Standing, &AuthorizationCall) -> B;
+pub type BalanceLister<'l, B> = &'l dyn Fn(&Rater<'_>, &CycleStanding, &AuthorizationCall) -> B;
 
 #[derive(Debug, Default)]
 pub struct Decision<B> {
@@ -61,7 +61,7 @@ struct Round<'a> {
 struct Approvals<'c> {
     usage: PendingUsage,
     /// For each cycle, with that usage. Empty until it is needed.
-    standings: Vec<Standing>,
+    standings: Vec<CycleStanding>,
     ids: BTreeMap<[u64; 2], EarlierRecord>,
     holds: Vec<&'c Hold>,
     counted: BTreeMap<[u64; 2], (&'c ExpectedRecord, Vec<usize>)>,
@@ -71,7 +71,7 @@ struct Approvals<'c> {
 
 /// `cycles` are the customer's authorizing cycles, in order.
 pub fn decide<B: Default + Clone>(
-    (calls, screening): (&[AuthorizationCall], &Screening),
+    (calls, screening): (&[AuthorizationCall], &ScreenedRound),
     (cycles, now): (&[OpenCycle], Timestamp),
     list: BalanceLister<'_, B>,
 ) -> Result<RoundResult<B>, Refusal> {
@@ -133,7 +133,7 @@ impl<'a> Round<'a> {
     fn approve<'c, B: Default>(
         &self,
         calls: &'c [AuthorizationCall],
-        screening: &'c Screening,
+        screening: &'c ScreenedRound,
         checks_caps: bool,
     ) -> (Vec<Result<Decision<B>, Refusal>>, Approvals<'c>) {
         let mut approvals = Approvals::default();
@@ -257,7 +257,7 @@ impl<'a> Round<'a> {
     }
 
     /// The standing of each cycle. A later one starts with the balances that the one before leaves.
-    fn rate(&self, usage: &PendingUsage) -> Result<Vec<Standing>, Refusal> {
+    fn rate(&self, usage: &PendingUsage) -> Result<Vec<CycleStanding>, Refusal> {
         let standing = |at: usize| {
             let ((source, earlier), rater) = (&self.cycles[at], &self.raters[at]);
             let Some((previous, billed)) = self.cycles[..at].last().filter(|_| source.looks_at_balances()) else {
@@ -273,12 +273,12 @@ impl<'a> Round<'a> {
     }
 
     /// Each rated cap, between the positions of its cycle and of its total.
-    fn caps(&self, standings: &[Standing]) -> impl Iterator<Item = (usize, &CurrentCap<'a>, usize)> + use<'a, '_> {
+    fn caps(&self, standings: &[CycleStanding]) -> impl Iterator<Item = (usize, &CurrentCap<'a>, usize)> + use<'a, '_> {
         let raters = self.raters[..standings.len()].iter().enumerate();
         raters.flat_map(|(at, rater)| rater.entitlements.caps.iter().zip(0..).map(move |(cap, index)| (at, cap, index)))
     }
 
-    fn exceeded(&self, standings: &[Standing]) -> impl Iterator<Item = (usize, &CurrentCap<'a>, usize)> {
+    fn exceeded(&self, standings: &[CycleStanding]) -> impl Iterator<Item = (usize, &CurrentCap<'a>, usize)> {
         self.caps(standings).filter(|(at, current, index)| standings[*at].caps[*index].amount > current.cap.limit)
     }
 

@@ -27,7 +27,7 @@ use crate::usage::series::{dimensions_hash, series_hash};
 const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;
 
 /// The calls of one customer after screening.
-pub struct Screening {
+pub struct ScreenedRound {
     pub(super) slot: Slot,
     /// The customer's authorization number.
     pub(super) number: u64,
@@ -79,18 +79,23 @@ impl EarlierRecord {
 impl State {
     /// Screens some calls of one customer. The round must use a view of the same state.
     #[doc(hidden)]
-    pub fn screen(&self, root: &AccountId, calls: &[AuthorizationCall], now: Timestamp) -> Result<Screening, Refusal> {
+    pub fn screen(
+        &self,
+        root: &AccountId,
+        calls: &[AuthorizationCall],
+        now: Timestamp,
+    ) -> Result<ScreenedRound, Refusal> {
         let (live, customer) = self.live_customer(root)?;
         let (screener, mut probes) = (Screener { state: self, live, customer, now }, Vec::new());
         let calls = calls.iter().map(|call| screener.call(call, &mut probes)).collect();
         probes.sort_unstable();
         let search = IdSearch { probes, runs: self.id_runs.clone(), unsearched: Vec::new() };
         let number = live.data.holds.as_ref().map_or(0, |table| table.number(customer));
-        Ok(Screening { slot: live.data.slot, number, calls, search })
+        Ok(ScreenedRound { slot: live.data.slot, number, calls, search })
     }
 }
 
-impl Screening {
+impl ScreenedRound {
     /// Adds the result of its `search`.
     pub fn add_findings(&mut self, findings: &IdFindings) {
         for record in self.calls.iter_mut().flatten().flat_map(|call| &mut call.records) {

@@ -1,6 +1,6 @@
 //! The totals and balances of an open cycle, which need no line for each account.
 
-use super::rater::{Rater, Standing};
+use super::rater::{CycleStanding, Rater};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::wide::Rounding;
@@ -30,20 +30,20 @@ impl<'a> Rater<'a> {
         let (close, interim) = merged.map_or_else(|| self.close_and_interim(&self.counters), Ok)?;
 
         let balances = self.funds().map(|(clause, _)| {
-            let left = |standing: &Standing| self.balance_rounding().round(standing.wallets.left(clause)?);
+            let left = |standing: &CycleStanding| self.balance_rounding().round(standing.wallets.left(clause)?);
             [interim.as_ref().and_then(left), left(&close)].map(Option::unwrap_or_default)
         });
         let payables = close.bills.iter().map(|bill| (bill.payer.clone(), bill.currency, bill.payable)).collect();
         Ok(CycleTotals { payables, balances: balances.collect(), is_merged })
     }
 
-    fn close_and_interim(&self, counters: &[Counter<'a>]) -> Result<(Standing, Option<Standing>), FoldError> {
+    fn close_and_interim(&self, counters: &[Counter<'a>]) -> Result<(CycleStanding, Option<CycleStanding>), FoldError> {
         let close =
             self.rate(&FoldInput { counters: counters.to_vec(), own_shortfalls: true, ..self.input.clone() })?;
         Ok((close, self.funds().next().map(|_| self.rate(&self.interim_input(counters))).transpose()?))
     }
 
-    fn has_same_balances(&self, merged: &Standing, tolerance: Money) -> bool {
+    fn has_same_balances(&self, merged: &CycleStanding, tolerance: Money) -> bool {
         let mut balances = self.funds().filter_map(|(clause, _)| merged.wallets.left(clause));
         balances.all(|left| rounds_alike(left, &self.balance_rounding(), tolerance))
             && self.used_up_credits(merged).iter().all(|credit| is_order_irrelevant(&self.input, credit))

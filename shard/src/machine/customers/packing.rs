@@ -1,9 +1,6 @@
 //! Packs the customers that nobody has changed for a while. This changes memory only, not the replicated state.
 
-use std::collections::{BTreeSet, VecDeque};
-
 use super::roots::Root;
-use crate::base::id::Slot;
 use crate::machine::state::State;
 
 /// A customer that was only read stays unpacked for so many periods, because a prepaid service asks again and again.
@@ -11,20 +8,6 @@ pub(in crate::machine) const READ_PERIODS: u64 = 30;
 
 /// The limit on the packed size of those customers. They take about six times as much memory.
 const READ_BYTES_MAX: usize = 2 << 20;
-
-/// The customers that wait to be packed, by slot and number.
-#[derive(Debug, Default)]
-pub(in crate::machine) struct PackingQueue {
-    /// Those of the previous period.
-    pub used: BTreeSet<(Slot, u32)>,
-    idle: Vec<(Slot, u32)>,
-    /// Those that were only read, oldest first, each after its period and before its packed size.
-    read: VecDeque<(u64, (Slot, u32), usize)>,
-    read_bytes: usize,
-    period: u64,
-    /// How many more customers a check for due work may unpack.
-    pub budget: Option<usize>,
-}
 
 impl State {
     /// Ends a period. Customers that were used in the period before, and not in this one, become idle.

@@ -5,7 +5,7 @@ use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::billing::plan_terms::User;
 use reckoner_shard::contract::terms::{Clause, Mechanism};
 use reckoner_shard::machine::authorization::call::{AuthorizationCall, Denial};
-use reckoner_shard::machine::authorization::rater::{Rater, Remainder, Standing};
+use reckoner_shard::machine::authorization::rater::{CycleStanding, Rater, Remainder};
 use reckoner_shard::machine::authorization::round::Decision;
 use reckoner_shard::pricing::catalogue::SkuIndex;
 
@@ -31,7 +31,7 @@ pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRo
 }
 
 /// Everything that is left for the account of a call.
-pub(super) fn left(rater: &Rater<'_>, standing: &Standing, call: &AuthorizationCall) -> Vec<AllowanceRow> {
+pub(super) fn left(rater: &Rater<'_>, standing: &CycleStanding, call: &AuthorizationCall) -> Vec<AllowanceRow> {
     let user = rater.user(&call.account);
     let funds = rater.funds().map(|fund| fund_row(rater, fund, [standing.wallets.left(fund.0), None]));
     let allowances = rater.allowances(standing, user, None).map(|allowance| allowance_row(rater, allowance));
@@ -57,7 +57,7 @@ pub fn allowance_row(rater: &Rater<'_>, (allowance, sku): (Remainder<'_, Quantit
     row("allowance", &rater.input().catalogue.sku(sku).unit, allowance, |units| units.to_string())
 }
 
-pub fn cap_rows(rater: &Rater<'_>, standing: &Standing, user: Option<User<'_>>) -> Vec<AllowanceRow> {
+pub fn cap_rows(rater: &Rater<'_>, standing: &CycleStanding, user: Option<User<'_>>) -> Vec<AllowanceRow> {
     let currency = rater.input().catalogue.currency;
     Vec::from_iter(rater.caps(standing, user).map(|(cap, is_unfunded)| {
         let kind = if is_unfunded { "unfunded_cap" } else { "spend_cap" };

@@ -15,7 +15,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::authorization::call::AuthorizationCall;
 use reckoner_shard::machine::authorization::change::HoldAction;
 use reckoner_shard::machine::authorization::round::{RoundResult, decide};
-use reckoner_shard::machine::authorization::screening::Screening;
+use reckoner_shard::machine::authorization::screening::ScreenedRound;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Verdict};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -65,7 +65,7 @@ struct Round {
     is_over: bool,
 }
 
-type Input = Result<(Screening, View), Refusal>;
+type Input = Result<(ScreenedRound, View), Refusal>;
 type Proposal = Result<RoundResult<Vec<AllowanceRow>>, Refusal>;
 
 /// A refusal that makes the caller's node try again.

@@ -9,7 +9,7 @@ use reckoner_shard::machine::authorization::pending::PendingUsage;
 use reckoner_shard::machine::query::View;
 
 use crate::peers::resources::Resources;
-use crate::replica::billing::{FoldScope, Outstanding, Source, expected_with, source_alone};
+use crate::replica::billing::{FoldScope, Source, UnbilledUsage, expected_with, source_alone};
 
 /// The sources of consecutive `cycles`. All start with the balances that the cycles before the first leave.
 pub async fn with_holds(
@@ -48,7 +48,7 @@ async fn with_usage(
     if sources.iter().any(|source| source.fold.looks_at_balances()) {
         let has_late =
             !view.cycles(root)?.late.is_empty() && sources.iter().any(|source| source.fold.has_unfunded_cap(now));
-        let expected = expected_with(resources, view, root, cycles[0], &Outstanding { held, has_late }).await?;
+        let expected = expected_with(resources, view, root, cycles[0], &UnbilledUsage { held, has_late }).await?;
         sources.iter_mut().for_each(|source| source.fold.expect(&expected));
     }
     Ok(sources)

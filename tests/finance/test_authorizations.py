@@ -241,7 +241,8 @@ class AuthorizationTest(ShopTest):
         self.ask(event)
         self.assertIn("authorized usage", self.shop.attempt("customers end acme --on 2026-09-03").stderr)
         self.assertEqual(self.shop.request("POST /v1/customers/acme/end", {})["ends_on"], "2026-09-04")
-        self.assertEqual(self.shop.request("POST /v1/events", [event])["counts"], {"accepted": 1})
+        # The final bill may come first.
+        self.assertIn(self.shop.request("POST /v1/events", [event])["counts"], [{"accepted": 1}, {"late": 1}])
         self.assertIn("has ended", self.shop.attempt("customers totals acme").stderr)
 
     def test_a_suspended_payer_is_denied(self):

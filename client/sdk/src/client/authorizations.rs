@@ -36,7 +36,7 @@ pub struct Authorization {
     pub on_unavailable: OnUnavailable,
 }
 
-/// What happens if the cluster gives no decision in time.
+/// The behaviour when the cluster gives no decision in time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnUnavailable {

@@ -64,7 +64,8 @@ pub async fn run(client: &Client, now: Timestamp, first_served: &Notify) -> Resu
             anyhow::Ok(1)
         };
         match client.with_authorization(authorization, work).await {
-            Err(AuthorizationError::Denied(_)) if number >= EARLY_CALLERS => Ok(0),
+            // An early caller can lose the race too, if the failover delays it.
+            Err(AuthorizationError::Denied(_)) => Ok(0),
             served => anyhow::Ok(served?),
         }
     };

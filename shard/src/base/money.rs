@@ -124,14 +124,17 @@ impl Excess {
 
 /// Prints an integer at `scale` as the shortest exact decimal string: `-0.05`, `12`, `6720`.
 pub fn print_scaled(value: i128, scale: u32) -> String {
-    let (unit, size) = (power_of_ten(scale).unsigned_abs(), value.unsigned_abs());
-    let sign = if value < 0 { "-" } else { "" };
-    let (whole, fraction) = (size / unit, size % unit);
-    if fraction == 0 {
-        return format!("{sign}{whole}");
+    let (digits, scale) = (value.unsigned_abs().to_string(), scale as usize);
+    let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale));
+    let (significant, mut text) = (fraction.trim_end_matches('0'), String::with_capacity(digits.len().max(scale) + 3));
+    text.push_str(if value < 0 { "-" } else { "" });
+    text.push_str(if whole.is_empty() { "0" } else { whole });
+    if !significant.is_empty() {
+        text.push('.');
+        text.extend(std::iter::repeat_n('0', scale - fraction.len()));
+        text.push_str(significant);
     }
-    let digits = format!("{fraction:0width$}", width = scale as usize);
-    format!("{sign}{whole}.{}", digits.trim_end_matches('0'))
+    text
 }
 
 macro_rules! scaled {

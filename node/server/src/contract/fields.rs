@@ -24,6 +24,8 @@ pub struct Field {
     pub(super) tag: u32,
     pub(super) is_list: bool,
     pub(super) is_optional: bool,
+    /// The name in quotes, with its colon. `None` unless the field is a member of its message's JSON object.
+    pub(super) json_key: Option<Box<str>>,
     forms: Vec<Form>,
     members: OnceLock<&'static [Field]>,
 }
@@ -50,7 +52,7 @@ pub enum Shape {
     Freshness,
 }
 
-/// The fields of a message.
+/// The fields of a message, in the order of their tags.
 pub fn of(message: &MessageDescriptor) -> &'static [Field] {
     FIELDS.get(message.full_name()).map_or(&[], Vec::as_slice)
 }
@@ -71,8 +73,7 @@ impl Field {
 
     /// Whether it is a member of its message's JSON object, or a parameter.
     pub fn is_member(&self) -> bool {
-        let is_elsewhere = self.forms.iter().any(|form| matches!(form, Form::Hidden | Form::Body | Form::Wait));
-        !is_elsewhere && !matches!(self.shape, Shape::Position | Shape::Freshness)
+        self.json_key.is_some()
     }
 
     /// The fields of its message, if it is one.
@@ -103,6 +104,9 @@ impl Field {
         let name = if shape == Shape::Json { descriptor.json_name() } else { descriptor.name() };
         let name = name.strip_suffix("_ns").unwrap_or(name).to_owned();
         let (tag, is_list, is_optional) = (descriptor.number(), descriptor.is_list(), descriptor.supports_presence());
-        Field { descriptor, name, shape, tag, is_list, is_optional, forms, members: OnceLock::new() }
+        let is_elsewhere = matches!(shape, Shape::Position | Shape::Freshness)
+            || forms.iter().any(|form| matches!(form, Form::Hidden | Form::Body | Form::Wait));
+        let json_key = (!is_elsewhere).then(|| format!("\"{name}\":").into());
+        Field { descriptor, name, shape, tag, is_list, is_optional, json_key, forms, members: OnceLock::new() }
     }
 }

@@ -50,19 +50,16 @@ impl<'b> JsonWriter<'b> {
         self.values[first..].sort_by_key(|value| value.tag);
 
         self.text.push(b'{');
+        let mut until = first;
         for field in fields {
-            let from = first + self.values[first..].partition_point(|value| value.tag < field.tag);
-            let until = from + self.values[from..].iter().take_while(|value| value.tag == field.tag).count();
+            let from = until + self.values[until..].iter().take_while(|value| value.tag < field.tag).count();
+            until = from + self.values[from..].iter().take_while(|value| value.tag == field.tag).count();
             if is_top && matches!(field.shape, Shape::Position) {
                 self.positions
                     .extend(self.values[from..until].iter().filter_map(|value| Position::decode(value.bytes?).ok()));
             }
-            if !field.is_member() || from == until && field.is_optional {
-                continue;
-            }
-            for part in [b"\"", field.name.as_bytes(), b"\":"] {
-                self.text.extend_from_slice(part);
-            }
+            let Some(key) = field.json_key.as_ref().filter(|_| from < until || !field.is_optional) else { continue };
+            self.text.extend_from_slice(key.as_bytes());
             if field.is_list {
                 self.text.push(b'[');
                 (from..until).try_for_each(|position| self.items(field, self.values[position]))?;
@@ -98,7 +95,7 @@ impl<'b> JsonWriter<'b> {
         let bytes = bytes.unwrap_or_default();
         match &field.shape {
             // Nearly all texts are names and numbers, which need no escapes.
-            Shape::Text if bytes.iter().all(|byte| matches!(byte, b' '..=b'~') && !b"\"\\".contains(byte)) => {
+            Shape::Text if bytes.iter().all(|byte| matches!(byte, b' '..=b'!' | b'#'..=b'[' | b']'..=b'~')) => {
                 self.text.push(b'"');
                 self.text.extend_from_slice(bytes);
                 self.text.push(b'"');

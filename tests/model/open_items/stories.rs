@@ -31,6 +31,13 @@ fn subscriber(plan: &str, clauses: &[Value]) -> Customer {
     acme
 }
 
+/// The bills for a change on day 4 of the running cycle.
+fn billed_for(acme: &mut Customer, change: Value) -> Money {
+    let before = acme.total();
+    assert!(acme.on(4).subscribe("main", change));
+    Money(acme.total().0 - before.0)
+}
+
 fn credit(amount: &str) -> Benefit {
     Benefit::Credit(amount.parse().unwrap(), Default::default())
 }
@@ -139,6 +146,52 @@ fn a_top_up_is_invoiced_in_full_and_pays_only_later_charges() {
     let mut acme = subscriber("month", &[]);
     acme.uses("api", 100).interim();
     check([acme.top_up("25"), acme.balance(), acme.uses("api", 30).balance(), acme.close()], ["25", "25", "22", "0"]);
+}
+
+#[test]
+fn a_balance_pays_a_plan_change_after_the_proration_credit() {
+    // From 4 January, `pro` costs 56 and `month` gives back 28. A second seat costs 28.
+    for change in [json!({ "plan": "pro" }), json!({ "seats": "2" })] {
+        for (top_up, payable, left) in [("40", "0", "12"), ("28", "0", "0"), ("10", "18", "0")] {
+            let mut acme = subscriber("month", &[]);
+            acme.top_up(top_up);
+            check([billed_for(&mut acme, change.clone()), acme.balance()], [payable, left]);
+        }
+    }
+
+    // The year was paid in an earlier cycle. From 4 February, `large` costs 2 x 331 and `year` gives back 331.
+    let discount = json!({ "id": "half", "mechanism": "percent", "kind": "cross_service", "percent": "50" });
+    for (clauses, is_credit, left) in [
+        (vec![], false, "69"),
+        (vec![], true, "69"),
+        (vec![vat("19")], false, "69"),
+        (vec![discount.clone()], false, "234.5"),
+        // A credit pays before the discount.
+        (vec![discount], true, "69"),
+    ] {
+        let mut acme = subscriber("year", &clauses);
+        acme.close();
+        match is_credit {
+            true => _ = acme.grant(credit("400"), None),
+            false => _ = acme.top_up("400"),
+        }
+        check([billed_for(&mut acme, json!({ "plan": "large" })), acme.balance(), acme.close()], ["0", left, "0"]);
+    }
+}
+
+#[test]
+fn a_balance_pays_the_part_of_a_plan_change_that_a_credit_note_has_returned() {
+    let mut acme = subscriber("month", &[]);
+    acme.credit(1, ALL, None);
+    acme.top_up("100");
+    check([billed_for(&mut acme, json!({ "plan": "pro" })), acme.balance()], ["0", "44"]);
+
+    // The money stays with its own subscription.
+    let mut acme = subscriber("month", &[]);
+    acme.top_up("100");
+    check([billed_for(&mut acme, Value::Null), acme.balance()], ["-28", "100"]);
+    acme.subscribe("other", json!({ "plan": "pro", "at_once": true }));
+    check([acme.balance()], ["44"]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{LineKind, Source};
+use reckoner_shard::billing::bill::{BalanceChange, LineKind, Source};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::grant_request::Benefit;
 use serde_json::{Value, json};
@@ -353,8 +353,16 @@ fn amounts_without_credit_notes_and_grants_are_those_of_version_2() {
         let [old, new] = [SECOND_MACHINE, MACHINE_VERSION].map(|version| {
             let mut year = Year::new(seed, version);
             year.play(Year::ordinary_step);
+            // In version 2, a prepayment pays a new fee before the money that comes back of the old one does.
+            let documents = &year.acme.documents;
+            let has_wallet = documents.iter().flat_map(|body| &body.lines).any(|line| line.kind() == LineKind::Prepaid);
+            let returns_money = |posting: &BalanceChange| {
+                posting.before.0 > 0 && posting.change.0 < 0 && posting.key.paid().is_some_and(|(_, by)| by.is_none())
+            };
             let mut totals = BTreeMap::<_, i128>::new();
-            year.acme.documents.iter().for_each(|body| *totals.entry(body.cycle).or_default() += body.payable.0);
+            for body in documents.iter().take_while(|body| !(has_wallet && body.balances.iter().any(returns_money))) {
+                *totals.entry(body.cycle).or_default() += body.payable.0;
+            }
             totals
         });
         assert_eq!(old, new);

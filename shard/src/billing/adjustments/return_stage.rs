@@ -127,13 +127,13 @@ impl ReturnsTo {
 
 impl<'a> ReturnStage<'_, 'a> {
     fn add(&mut self, part: ReturnedPart<'a>) -> Option<()> {
-        let ReturnedPart { item, source, of, payment, amount: back, successor } = part;
+        let ReturnedPart { item, source, of, plan, payment, amount: back, successor } = part;
         if let Some(item) = item {
             add(&mut self.charges, item, source, -back.0)?;
         }
         match &payment.by {
             Some(by) => self.put_back(item, &payment, by, back),
-            None => self.pay_back(item, &payment, of, (back, successor)),
+            None => self.pay_back(item, &payment, (of, plan), (back, successor)),
         }
     }
 
@@ -159,7 +159,7 @@ impl<'a> ReturnStage<'_, 'a> {
         &mut self,
         item: Option<usize>,
         payment: &EarlierPayment<'a>,
-        of: ClauseId,
+        (of, plan): (ClauseId, Option<&'a str>),
         (back, successor): (Money, Option<Successor>),
     ) -> Option<()> {
         let EarlierPayment { payer, balance, .. } = payment;
@@ -186,7 +186,7 @@ impl<'a> ReturnStage<'_, 'a> {
             rest = rest.checked_add(more)?;
         }
         let taxes = taxes_of(terms, balance);
-        self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes });
+        self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes, plan });
         Some(())
     }
 

@@ -24,6 +24,8 @@ pub struct ReturnedPart<'a> {
     pub source: Source,
     /// The subscription or the price, as the lines beside it name it.
     pub of: ClauseId,
+    /// The plan subscription whose other fees the money pays first.
+    pub(in crate::billing) plan: Option<&'a str>,
     pub payment: EarlierPayment<'a>,
     /// Above zero, as a line has it.
     pub amount: Money,
@@ -56,6 +58,8 @@ pub struct ReturnedCharge<'a> {
     /// Without taxes; below zero where a shortfall grows, or a refund has paid these taxes back.
     pub amount: Money,
     pub taxes: Vec<PaidTax>,
+    /// The plan subscription whose other fees it pays first.
+    pub(in crate::billing) plan: Option<&'a str>,
 }
 
 /// What is taken back of what one cycle was charged.

@@ -128,7 +128,8 @@ pub(in crate::billing) fn year_returns<'a>(
             *left = left.checked_sub(amount)?;
             let payment = EarlierPayment { payer, balance: balance.clone(), by: by.clone() };
             let of = ClauseId::new(price.id.as_str()).ok()?;
-            returns.parts.push(ReturnedPart { item, source: as_paid.clone(), of, payment, amount, successor: None });
+            let source = as_paid.clone();
+            returns.parts.push(ReturnedPart { item, source, of, plan: None, payment, amount, successor: None });
         }
         for (balance, amount) in [(billed, amount), (repriced, of_list.0)].into_iter().filter(|(_, own)| *own != 0) {
             let before = input.balances.get(&balance).copied().unwrap_or_default();

@@ -1,5 +1,5 @@
 //! Keeps credits, prepayments and coupons off the amounts that were already settled in money: those that a credit note
-//! has returned, and those that were invoiced before a grant.
+//! has returned, those that were invoiced before a grant, and those that a plan's proration credit pays.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,23 @@ use crate::contract::grants::InvoicedFee;
 use crate::contract::invoiced::{EarlierInvoices, SettledAmounts, SettledCharge};
 use crate::contract::terms::{Clause, Mechanism};
 
+/// The money that was paid for the fees of each plan subscription, without tax.
+type PlanPayments<'p> = BTreeMap<&'p str, i128>;
+
 /// The most that a clause may take off each of some items. Items without a ceiling are left out.
 #[derive(Default)]
 pub(super) struct Ceilings {
     amounts: BTreeMap<ItemIndex, i128>,
     /// Credit notes are rounded, so a smaller excess must not change a bill.
     tolerance: i128,
+}
+
+/// A fee of an item, with the part of its price that money has settled.
+struct SettledFee {
+    item: usize,
+    name: InvoicedFee,
+    price: i128,
+    kept: i128,
 }
 
 impl Ceilings {
@@ -36,19 +47,48 @@ impl Terms<'_> {
         (indexes, drafts): (&[ItemIndex], &[Draft<'_>]),
         invoiced: Option<&SettledAmounts>,
     ) -> Ceilings {
-        let mut ceilings = Ceilings::default();
-        for settled in invoiced.into_iter().chain([&self.input.credited]).filter(|settled| !settled.0.is_empty()) {
-            ceilings.tolerance = 2 * self.minor_unit();
-            for (position, draft) in drafts.iter().enumerate().filter(|(_, draft)| settled.0.contains_key(draft.payer))
-            {
+        let (mut ceilings, nothing) = (Ceilings::default(), SettledAmounts::default());
+        let invoiced = invoiced.unwrap_or(&nothing);
+        for (position, draft) in drafts.iter().enumerate() {
+            let paid = self.paid_for_plans(clause, draft, invoiced);
+            for (settled, paid) in [(invoiced, paid), (&self.input.credited, PlanPayments::new())] {
+                if paid.is_empty() && !settled.0.contains_key(draft.payer) {
+                    continue;
+                }
+                ceilings.tolerance = 2 * self.minor_unit();
                 let items = indexes.iter().filter(|index| index.0 == position).map(|index| index.1);
-                for (item, most) in self.unsettled(clause, draft, items, settled) {
+                for (item, most) in self.unsettled(clause, draft, items, (settled, paid)) {
                     let ceiling = ceilings.amounts.entry((position, item)).or_insert(most);
                     *ceiling = most.min(*ceiling);
                 }
             }
         }
         ceilings
+    }
+
+    /// The money that was paid for a plan stays with it when the plan changes. Otherwise a balance would pay the whole
+    /// new fee, and the proration credit would turn that balance into a refund.
+    fn paid_for_plans<'p>(&self, clause: &Clause, draft: &Draft<'p>, invoiced: &'p SettledAmounts) -> PlanPayments<'p> {
+        let mut paid = PlanPayments::new();
+        if matches!(clause.mechanism, Mechanism::FixedDiscount(_)) {
+            return paid;
+        }
+        for (plan, amount) in plan_fees(invoiced, draft) {
+            *paid.entry(plan).or_default() += amount;
+        }
+        for (plan, amount) in plan_fees(&self.input.credited, draft) {
+            paid.get_mut(plan).into_iter().for_each(|paid| *paid -= amount);
+        }
+
+        // The invoiced fees include those that a proration credit has paid, so the two do not add up.
+        let mut returned = PlanPayments::new();
+        for (plan, amount) in draft.returned.iter().filter_map(|charge| Some((charge.plan?, charge.amount.0))) {
+            *returned.entry(plan).or_default() += amount;
+        }
+        for (plan, amount) in returned {
+            paid.entry(plan).and_modify(|paid| *paid = amount.max(*paid)).or_insert(amount);
+        }
+        paid
     }
 
     /// Divides an amount by the `nets` of some items. An item at its ceiling passes the rest to the others.
@@ -86,15 +126,12 @@ impl Terms<'_> {
         draft: &Draft<'_>,
         bases: &mut [(usize, Money)],
     ) {
-        let uncredited = self.unsettled(clause, draft, bases.iter().map(|(item, _)| *item), &earlier.credited);
+        let items = bases.iter().map(|(item, _)| *item);
+        let uncredited = self.unsettled(clause, draft, items, (&earlier.credited, PlanPayments::new()));
         let months = clause.until.map(|until| i128::from(until.ordinal().saturating_sub(clause.effective.ordinal())));
 
         // The limit also holds for the fee that replaces an invoiced one, or an upgrade would get a whole year free.
-        let invoiced = earlier.invoiced.0.get(draft.payer).into_iter().flat_map(BTreeMap::keys);
-        let invoiced = Vec::from_iter(invoiced.filter_map(|charge| match charge {
-            SettledCharge::Fee(fee) => Some(plan_subscription(&fee.subscription)),
-            _ => None,
-        }));
+        let invoiced = Vec::from_iter(plan_fees(&earlier.invoiced, draft).map(|(plan, _)| plan));
         let covered = |line: &Line| match (&line.source, months) {
             (Source::Fee { subscription, of, part, .. }, Some(months))
                 if invoiced.contains(&plan_subscription(subscription.as_str())) =>
@@ -110,35 +147,46 @@ impl Terms<'_> {
         }
     }
 
-    /// The part of each of some items that lies above its `settled` amount, if it has one.
+    /// The part of each of some items that lies above its `settled` amount, if it has one. The rest of the money that
+    /// was `paid` for a plan settles its other fees.
     fn unsettled(
         &self,
         clause: &Clause,
         draft: &Draft<'_>,
         items: impl Iterator<Item = usize>,
-        settled: &SettledAmounts,
+        (settled, paid): (&SettledAmounts, PlanPayments<'_>),
     ) -> BTreeMap<usize, i128> {
-        let Some(settled) = settled.0.get(draft.payer) else { return BTreeMap::new() };
+        let nothing = BTreeMap::new();
+        let settled = settled.0.get(draft.payer).unwrap_or(&nothing);
+        if settled.is_empty() && paid.is_empty() {
+            return BTreeMap::new();
+        }
         let amount = |charge: &SettledCharge, item| {
             Some(self.before_later_discounts(clause, draft, item, settled.get(charge)?.0))
         };
         let (mut unsettled, mut groups) = (BTreeMap::new(), BTreeMap::<&SettledCharge, (i128, Vec<usize>)>::new());
         let mut applies = vec![false; draft.net.len()];
         items.for_each(|item| applies[item] = true);
+        let mut fees = Vec::new();
         for (item, net) in draft.net.iter().enumerate().filter(|(_, net)| **net > Money::ZERO) {
-            let fees = fees_of(draft, item);
-            if !fees.is_empty() {
-                let kept: i128 =
-                    fees.iter().filter_map(|(fee, price)| Some(amount(fee, item)?.min(*price).max(0))).sum();
-                unsettled.extend((kept > 0 && applies[item]).then_some((item, net.0 - kept)));
-            } else if let Some((charge, _)) =
-                self.names_of(draft, item).iter().find_map(|name| settled.get_key_value(name))
+            let before = fees.len();
+            for (name, price) in fees_of(draft, item) {
+                let kept = amount(&SettledCharge::Fee(name.clone()), item).map_or(0, |paid| paid.min(price).max(0));
+                fees.push(SettledFee { item, name, price, kept });
+            }
+            if fees.len() == before
+                && let Some((charge, _)) =
+                    self.names_of(draft, item).iter().find_map(|name| settled.get_key_value(name))
             {
                 let (sum, members) =
                     groups.entry(charge).or_insert_with(|| (-amount(charge, item).unwrap_or_default(), Vec::new()));
                 *sum += net.0;
                 members.extend(applies[item].then_some(item));
             }
+        }
+        self.settle_plans(clause, draft, paid, &mut fees);
+        for fee in fees.iter().filter(|fee| fee.kept > 0 && applies[fee.item]) {
+            *unsettled.entry(fee.item).or_insert(draft.net[fee.item].0) -= fee.kept;
         }
         for (sum, members) in groups.into_values() {
             let nets = Vec::from_iter(members.iter().map(|item| draft.net[*item].0));
@@ -150,6 +198,22 @@ impl Terms<'_> {
             *most = if is_rounding { 0 } else { self.round_down(Money(*most)).0 };
         }
         unsettled
+    }
+
+    /// Spreads the money that a plan's invoiced fees no longer need over its other fees, in the order of the bill.
+    fn settle_plans(&self, clause: &Clause, draft: &Draft<'_>, mut paid: PlanPayments<'_>, fees: &mut [SettledFee]) {
+        let gross = |item, amount| self.before_later_discounts(clause, draft, item, amount);
+        let net = |item, amount| scaled(amount, Money::ONE.0, gross(item, Money::ONE.0));
+        for fee in fees.iter() {
+            let Some(rest) = paid.get_mut(plan_subscription(&fee.name.subscription)) else { continue };
+            *rest -= net(fee.item, fee.kept);
+        }
+        for fee in fees {
+            let Some(rest) = paid.get_mut(plan_subscription(&fee.name.subscription)) else { continue };
+            let part = gross(fee.item, *rest).min(fee.price - fee.kept).max(0);
+            fee.kept += part;
+            *rest -= net(fee.item, part);
+        }
     }
 
     fn minor_unit(&self) -> i128 {
@@ -189,7 +253,7 @@ impl Terms<'_> {
 }
 
 /// The fees of an item, each with its share of the item's price before credits and prepayments.
-fn fees_of(draft: &Draft<'_>, item: usize) -> Vec<(SettledCharge, i128)> {
+fn fees_of(draft: &Draft<'_>, item: usize) -> Vec<(InvoicedFee, i128)> {
     let mut prices = BTreeMap::<_, i128>::new();
     for line in draft.charged(item) {
         if let Source::Fee { fee, subscription, of, .. } = &line.source {
@@ -198,11 +262,19 @@ fn fees_of(draft: &Draft<'_>, item: usize) -> Vec<(SettledCharge, i128)> {
                 subscription: subscription.to_string(),
                 from: of.from.date().to_string(),
             };
-            *prices.entry(SettledCharge::Fee(name)).or_default() += line.amount.0;
+            *prices.entry(name).or_default() += line.amount.0;
         }
     }
     let (list, price) = (prices.values().sum(), draft.sum(item, |stage| !stage.drawn).unwrap_or_default());
     prices.into_iter().map(|(fee, part)| (fee, scaled(price.0, part, list))).collect()
+}
+
+/// The amounts of a payer's fees, each with its plan subscription.
+fn plan_fees<'s>(settled: &'s SettledAmounts, draft: &Draft<'_>) -> impl Iterator<Item = (&'s str, i128)> + use<'s> {
+    settled.0.get(draft.payer).into_iter().flatten().filter_map(|(charge, amount)| match charge {
+        SettledCharge::Fee(fee) => Some((plan_subscription(&fee.subscription), amount.0)),
+        _ => None,
+    })
 }
 
 /// The fees of a plan are numbered within their subscription.

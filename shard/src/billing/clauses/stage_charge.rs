@@ -489,6 +489,7 @@ impl<'a> Terms<'a> {
             service: service.into(),
             amount,
             taxes: taxes_of(balances, shortfall),
+            plan: None,
         });
         Ok(())
     }

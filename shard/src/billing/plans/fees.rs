@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::subscribed_fee::{SubscribedFee, Taker};
 use crate::account::tree::Account;
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
 use crate::base::time::{Period, Timestamp};
@@ -304,7 +305,8 @@ impl<'a> FeeStage<'_, 'a> {
                 charges.insert(BalanceKey::paid_ahead(of.as_str(), (*period)?, payer.as_ref()?, None), payment.payer);
             }
             let successor = own.plan().and_then(|_| successor(self.input, of_plan, part, (payment.payer, amount)));
-            self.fees.returned.push(ReturnedPart { item, source, of, payment, amount, successor });
+            let plan = own.plan().filter(|_| self.input.machine >= THIRD_MACHINE);
+            self.fees.returned.push(ReturnedPart { item, source, of, plan, payment, amount, successor });
         }
         charges.iter().try_for_each(|(charge, payer)| self.tallies.take_back(charge, payer, |tally| unused.of(tally)))
     }

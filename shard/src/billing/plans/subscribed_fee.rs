@@ -24,9 +24,9 @@ pub(in crate::billing) struct SubscribedFee<'a> {
     pub parts: Vec<FeePart>,
 }
 
-impl SubscribedFee<'_> {
+impl<'a> SubscribedFee<'a> {
     /// The subscription to a plan that it is a fee of. The fees of one follow each other in a contract.
-    pub fn plan(&self) -> Option<&str> {
+    pub fn plan(&self) -> Option<&'a str> {
         let (plan, _) = self.subscription.id.as_str().rsplit_once('/')?;
         matches!(self.subscription.what, SubscribedItem::PlanFee(_)).then_some(plan)
     }

@@ -215,6 +215,37 @@ class AuthorizationTest(ShopTest):
                 answer = self.ask(self.event(units, name, "units"), query="dry_run=true")
                 self.assertEqual((answer["allowed"], answer["guaranteed"]), (units <= limit, True), (name, units))
 
+    def test_a_producer_without_balances_gets_the_same_limits(self):
+        token = self.token("gateway", "--role producer")
+        self.shop.request("POST /v1/signups", {"customer": "new", "plan": "monthly", "since": "2026-09-01"})
+
+        def allowed(calls):
+            return sum(self.ask(self.event(1, "new", "units"), token=token)["allowed"] for _ in range(calls))
+
+        # The fee is 30 and a unit costs 1.
+        self.shop.run("customers top-up new --id first --amount 130")
+        self.assertEqual(allowed(5), 5)
+        self.report(self.event(90, "new", "units"))
+        self.assertEqual(allowed(10), 5)
+        self.shop.run("customers top-up new --id second --amount 100")
+        self.assertEqual(allowed(110), 100)
+
+    def test_a_balance_outlasts_an_upgrade(self):
+        fee = 'fees: [{{ id: base, amount: "{}", period: month, in: advance }}]'.format
+        head = (
+            "kind: Plan\nname: {}\ncatalogue: ai\neffective: 2026-09-01\ncaps: [{{ id: prepaid-only, unfunded: '0' }}]"
+        )
+        plans = "\n---\n".join(f"{head.format(name)}\n{fee(amount)}" for name, amount in [("low", 30), ("high", 60)])
+        self.shop.run(f"apply -f {self.shop.write('plans.yaml', plans)}")
+        self.shop.request(
+            "POST /v1/signups", {"customer": "new", "plan": "low", "since": "2026-09-01", "at_once": True}
+        )
+        wait_until("the fee is invoiced", lambda: self.shop.json("bills list --customer new")["bills"])
+        self.shop.run("customers top-up new --id first --amount 40")
+        self.shop.request("POST /v1/customers/new/subscriptions/main", {"action": "change", "plan": "high"})
+        # 28 days cost 56 instead of 28.
+        self.assert_limit(40 - 28, "prepaid-only", "new", "units")
+
     def test_rules_watch_the_balance_that_can_be_authorized(self):
         self.shop.request("POST /v1/signups", {"customer": "new", "plan": "monthly", "since": "2026-09-01"})
         self.shop.run("customers top-up new --id first --amount 100")

@@ -479,6 +479,7 @@ fn share(
         blobs: environment.blobs,
         bills: Arc::new(WriteBehind::new(environment.bills)),
         parsed_bills: Default::default(),
+        headrooms: Default::default(),
         run_indexes: Default::default(),
         clock: environment.clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),

@@ -33,6 +33,7 @@ use crate::outside::mail::smtp::Mailer;
 use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
+use crate::store::headrooms::Headrooms;
 use crate::store::parsed_cache::ParsedCache;
 use crate::store::probe::Probes;
 use crate::store::run_index::RunIndexes;
@@ -71,6 +72,7 @@ pub struct Resources {
     /// Small bills that estimates and balance queries have read.
     #[doc(hidden)]
     pub parsed_bills: ParsedCache<BillBody>,
+    pub(crate) headrooms: Headrooms,
     pub run_indexes: RunIndexes,
     pub catalogues: Arc<Catalogues>,
     /// Whether there is room on the disks of this node and of others.

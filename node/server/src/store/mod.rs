@@ -5,6 +5,7 @@ pub mod blobs;
 pub mod catalogues;
 pub mod content;
 pub mod database;
+pub(crate) mod headrooms;
 pub mod id_runs;
 pub mod packs;
 pub(crate) mod parsed_cache;

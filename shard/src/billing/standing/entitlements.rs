@@ -4,22 +4,24 @@ use std::collections::BTreeMap;
 
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::plans::plan_terms::User;
 use crate::contract::subscription::{Subscriber, Subscription};
 use crate::contract::terms::Contract;
 use crate::contract::timeline::{Phase, PhaseStatus, timeline};
+use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::entitlements::cap::{Cap, Entitlements};
 use crate::pricing::entitlements::document::FeatureValue;
 use crate::pricing::pool::SplitKey;
 
-#[derive(Default)]
 pub struct CurrentEntitlements<'a> {
     /// The subscriptions that have started and not ended.
     pub plans: Vec<(&'a Subscription, Phase<'a>)>,
     pub(crate) caps: Vec<CurrentCap<'a>>,
     of_contract: Option<&'a Entitlements>,
+    /// The local time of the next change to a plan, or the end of the day.
+    pub(crate) until: Timestamp,
 }
 
 /// A cap of the contract, or of one subscription.
@@ -36,18 +38,25 @@ impl<'a> CurrentEntitlements<'a> {
         cycle: CycleId,
         now: Timestamp,
     ) -> Self {
-        let Some(contract) = contract.filter(|contract| contract.is_in_force(cycle)) else { return Self::default() };
-        let (calendar, of_contract) = (&hierarchy.calendar, contract.entitlements.as_deref());
-        let period = calendar.period(cycle);
+        let (calendar, period) = (&hierarchy.calendar, hierarchy.calendar.period(cycle));
         let time = calendar.local(now).clamp(period.from, Timestamp(period.until.0 - 1));
+        let mut until = Timestamp((time.0.div_euclid(DAY) + 1) * DAY);
+        let Some(contract) = contract.filter(|contract| contract.is_in_force(cycle)) else {
+            return CurrentEntitlements { plans: Vec::new(), caps: Vec::new(), of_contract: None, until };
+        };
+        let mut is_current = |span: &Span| {
+            until = [span.from, span.end()].into_iter().filter(|bound| *bound > time).fold(until, Timestamp::min);
+            span.contains(time)
+        };
         let plans = Vec::from_iter(contract.plans().filter_map(|(subscription, plan)| {
             let account = hierarchy.account(subscription.who.account())?;
-            contract.spans_in(subscription, account, hierarchy, cycle).iter().find(|span| span.contains(time))?;
+            contract.spans_in(subscription, account, hierarchy, cycle).iter().find(|span| is_current(span))?;
             let phases = timeline(plan, &subscription.span, catalogue, calendar);
-            Some((subscription, phases.into_iter().find(|phase| phase.span.contains(time))?))
+            Some((subscription, phases.into_iter().find(|phase| is_current(&phase.span))?))
         }));
 
         // A paused plan keeps its caps. Otherwise a pause would allow unlimited usage at list prices.
+        let of_contract = contract.entitlements.as_deref();
         let negotiated = of_contract.map_or(&[][..], |entitlements| &entitlements.caps);
         let mut caps = Vec::from_iter(negotiated.iter().map(|cap| CurrentCap { cap, subscription: None }));
         for (subscription, phase) in &plans {
@@ -55,7 +64,7 @@ impl<'a> CurrentEntitlements<'a> {
             let kept = of_plan.filter(|cap| negotiated.iter().all(|other| other.id != cap.id));
             caps.extend(kept.map(|cap| CurrentCap { cap, subscription: Some(subscription) }));
         }
-        CurrentEntitlements { plans, caps, of_contract }
+        CurrentEntitlements { plans, caps, of_contract, until }
     }
 
     pub(crate) fn has_unfunded_cap(&self) -> bool {

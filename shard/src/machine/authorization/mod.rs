@@ -4,6 +4,7 @@
 mod apply;
 pub mod call;
 pub mod change;
+pub mod headroom;
 pub mod holds;
 pub mod pending;
 pub mod rater;
@@ -11,5 +12,7 @@ pub mod round;
 pub mod screening;
 pub mod totals;
 
+#[cfg(test)]
+mod headroom_test;
 #[cfg(test)]
 mod round_test;

@@ -10,6 +10,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::machine::metering::counting::bucket_of;
 use crate::machine::query::View;
+use crate::machine::state::SlotData;
 use crate::pricing::document_record::EachRecord;
 use crate::usage::series::SeriesKey;
 
@@ -18,6 +19,10 @@ use crate::usage::series::SeriesKey;
 pub struct PendingUsage(BTreeMap<HeldCounter, HeldTotal>);
 
 impl PendingUsage {
+    pub(super) fn held(data: &SlotData, customer: u32, now: Timestamp) -> PendingUsage {
+        PendingUsage(data.holds.as_ref().map(|table| table.totals(customer, now)).unwrap_or_default())
+    }
+
     pub fn records(&self) -> u64 {
         self.0.values().map(|(_, records)| records).sum()
     }
@@ -57,8 +62,7 @@ impl View {
     #[doc(hidden)]
     pub fn held_usage(&self, root: &AccountId, now: Timestamp) -> Result<PendingUsage, Refusal> {
         let data = self.slot_of_root(root)?;
-        let Some(table) = &data.holds else { return Ok(PendingUsage::default()) };
-        Ok(PendingUsage(table.totals(data.root_number(root)?, now.max(self.stamp))))
+        Ok(PendingUsage::held(data, data.root_number(root)?, now.max(self.stamp)))
     }
 
     /// A customer's holds, in no useful order.

@@ -1,5 +1,6 @@
 //! Rates one open cycle several times, with different pending usage, and reads balances and caps off the bills.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crate::base::id::AccountId;
@@ -12,15 +13,18 @@ use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::plans::grants::Grant;
 use crate::billing::plans::plan_terms::User;
 use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
-use crate::billing::standing::entitlements::CurrentEntitlements;
+use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::billing::standing::merging::{merge_accounts, tolerance};
 use crate::contract::terms::{Clause, Mechanism};
-use crate::machine::invoicing::fold_source::FoldCounter;
+use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::machine::invoicing::wallets::Wallets;
 use crate::pricing::catalogue::SkuIndex;
 
 /// Merging fewer counters than this saves nothing.
 pub const MERGED_COUNTERS_MIN: usize = 256;
+
+/// A cycle's source with its holds and its earlier bills.
+pub type OpenCycle = (FoldSource, Vec<BillBody>);
 
 pub struct Rater<'a> {
     /// Without its counters.
@@ -28,7 +32,7 @@ pub struct Rater<'a> {
     pub(super) counters: Vec<Counter<'a>>,
     pub(super) merged: Option<Vec<Counter<'a>>>,
     pub(super) now: Timestamp,
-    terms: ExpandedTerms<'a>,
+    terms: OnceCell<ExpandedTerms<'a>>,
     pub entitlements: CurrentEntitlements<'a>,
 }
 
@@ -53,7 +57,7 @@ impl<'a> Rater<'a> {
     pub fn new(mut input: FoldInput<'a>, now: Timestamp) -> Rater<'a> {
         let entitlements =
             CurrentEntitlements::at((input.contract, input.catalogue, input.hierarchy), input.cycle, now);
-        let (terms, counters) = (ExpandedTerms::of(&input), std::mem::take(&mut input.counters));
+        let (terms, counters) = (OnceCell::new(), std::mem::take(&mut input.counters));
         Rater { input, counters, merged: None, now, terms, entitlements }
     }
 
@@ -80,7 +84,7 @@ impl<'a> Rater<'a> {
             let input = FoldInput { counters, ..self.input.clone() };
             let standing = self.rate(&input)?;
             let bills = (&standing.bills[..], self.displaced_funds(&standing)?);
-            let caps = cap_totals((&input, &self.terms.plans, self.now), &self.entitlements.caps, bills);
+            let caps = cap_totals((&input, &self.terms().plans, self.now), &self.entitlements.caps, bills);
             Ok(CycleStanding { caps, ..standing })
         };
         let is_decisive = |standing: &CycleStanding| {
@@ -96,6 +100,14 @@ impl<'a> Rater<'a> {
             .and_then(|merged| rate(merged).ok())
             .filter(is_decisive)
             .map_or_else(|| rate(&self.counters), Ok)
+    }
+
+    /// Whether some further usage exceeds no cap, and less of it cannot either.
+    pub(super) fn is_safely_within_caps(&self, pending: &[FoldCounter]) -> bool {
+        let is_safe =
+            |(current, total): (&CurrentCap<'_>, &CapTotal)| total.is_guaranteed && total.amount <= current.cap.limit;
+        let caps = &self.entitlements.caps;
+        caps.is_empty() || self.standing(pending).is_ok_and(|standing| caps.iter().zip(&standing.caps).all(is_safe))
     }
 
     /// The balances after an interim bill now. Renewals and minimums that are not due yet do not count.
@@ -146,7 +158,7 @@ impl<'a> Rater<'a> {
 
         let mut sums = BTreeMap::new();
         for (grant, left) in
-            self.terms.plans.grants.iter().zip(&standing.grants_left).filter(|(grant, _)| is_open(grant))
+            self.terms().plans.grants.iter().zip(&standing.grants_left).filter(|(grant, _)| is_open(grant))
         {
             let usable = grant.usable.iter().filter(|(time, _)| !is_running || time.contains(now));
             let Some(unit) = usable.flat_map(|(_, skus)| skus).find(|usable| sku.is_none_or(|sku| sku == **usable))
@@ -168,8 +180,12 @@ impl<'a> Rater<'a> {
 
     /// A standing without the totals of its caps.
     pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<CycleStanding, FoldError> {
-        let (bills, grants_left) = self.terms.fold(input, &mut FoldMemory::default())?;
+        let (bills, grants_left) = self.terms().fold(input, &mut FoldMemory::default())?;
         Ok(CycleStanding { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
+    }
+
+    fn terms(&self) -> &ExpandedTerms<'a> {
+        self.terms.get_or_init(|| ExpandedTerms::of(&self.input))
     }
 
     /// The money that usage has taken from fees, which happens when a balance runs out. A bill divides a balance by

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use super::call::{AuthorizationCall, Denial, ExpectedRecord};
 use super::change::{HoldAction, HoldChange};
+use super::headroom::Headroom;
 use super::holds::Hold;
 use super::pending::PendingUsage;
-use super::rater::{CycleStanding, MERGED_COUNTERS_MIN, Rater};
+use super::rater::{CycleStanding, MERGED_COUNTERS_MIN, OpenCycle, Rater};
 use super::screening::{EarlierRecord, ScreenedCall, ScreenedRecord, ScreenedRound};
 use crate::base::id::Slot;
 use crate::base::money::Money;
@@ -23,9 +24,6 @@ use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 /// Other accounts' usage can move this much of a shared amount to a cap, because shares are rounded.
 const SHARE_ROUNDING: Money = Money(1_000);
-
-/// A cycle's source with its holds and its earlier bills.
-pub type OpenCycle = (FoldSource, Vec<BillBody>);
 
 /// Lists the balances that a call reports.
 pub type BalanceLister<'l, B> = &'l dyn Fn(&Rater<'_>, &CycleStanding, &AuthorizationCall) -> B;
@@ -47,6 +45,8 @@ pub struct RoundResult<B> {
     pub change: Option<HoldChange>,
     /// The calls that depend on each record that the change counts.
     pub counted: Vec<Vec<usize>>,
+    /// For the customer's next rounds, whether or not the change is applied.
+    pub headroom: Option<Headroom>,
 }
 
 struct Round<'a> {
@@ -69,7 +69,7 @@ struct Approvals<'c> {
     denied: Vec<(PendingUsage, Denial)>,
 }
 
-/// `cycles` are the customer's authorizing cycles, in order.
+/// `cycles` are those that the screening has as covered, or else the customer's authorizing cycles in order.
 pub fn decide<B: Default + Clone>(
     (calls, screening): (&[AuthorizationCall], &ScreenedRound),
     (cycles, now): (&[OpenCycle], Timestamp),
@@ -78,13 +78,20 @@ pub fn decide<B: Default + Clone>(
     let raters = cycles.iter().map(|(source, earlier)| rater_of(source, earlier, now)).collect();
     let current = cycles.iter().rposition(|(source, _)| source.cycle <= source.hierarchy.calendar.cycle_at(now));
     let round = Round { cycles, raters, current: current.unwrap_or_default() };
-    let has_caps = round.raters.iter().any(|rater| !rater.entitlements.caps.is_empty());
 
     let (mut decisions, mut approvals) = round.approve(calls, screening, false);
-    if has_caps && !round.fits(&mut approvals) {
+    let headroom = match (&screening.basis, cycles) {
+        (Some(basis), [(source, _)]) if !screening.is_covered => {
+            Headroom::reserve((basis, screening.headroom.as_deref()), (source, &round.raters[0]), &approvals.usage)
+        }
+        _ => None,
+    };
+    let has_room = screening.is_covered || headroom.as_ref().is_some_and(|headroom| headroom.cycle().is_some());
+    let checks_caps = !has_room && round.raters.iter().any(|rater| !rater.entitlements.caps.is_empty());
+    if checks_caps && !round.fits(&mut approvals) {
         (decisions, approvals) = round.approve(calls, screening, true);
     }
-    if approvals.standings.is_empty() && (has_caps || calls.iter().any(|call| call.wants_balances)) {
+    if approvals.standings.is_empty() && (checks_caps || calls.iter().any(|call| call.wants_balances)) {
         approvals.standings = round.rate(&approvals.usage)?;
     }
 
@@ -94,7 +101,8 @@ pub fn decide<B: Default + Clone>(
         let mut dry_run = None;
         if let (true, Ok(screened)) = (call.is_dry_run, screened) {
             let trial = Approvals { usage: approvals.usage.clone(), ids: approvals.ids.clone(), ..Default::default() };
-            decisions[position] = round.approve_one((position, call, screened), dry_run.insert(trial), true);
+            decisions[position] =
+                round.approve_one((position, call, screened), dry_run.insert(trial), !screening.is_covered);
         }
         let tried = dry_run.as_ref().filter(|trial| !trial.standings.is_empty());
         let (Ok(decision), standings) = (&mut decisions[position], &tried.unwrap_or(&approvals).standings) else {
@@ -122,7 +130,7 @@ pub fn decide<B: Default + Clone>(
             searched: screening.search.runs.newest,
         },
     });
-    Ok(RoundResult { decisions, change, counted })
+    Ok(RoundResult { decisions, change, counted, headroom })
 }
 
 fn rater_of<'a>(source: &'a FoldSource, earlier: &[BillBody], now: Timestamp) -> Rater<'a> {

@@ -1,10 +1,13 @@
 //! Rounds against a shard, with their commands delayed, repeated and overtaken. A byte costs 0.01.
 
+use std::sync::Arc;
+
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::call::{AuthorizationCall, Denial, ExpectedRecord};
 use super::change::{HoldAction, HoldChange};
+use super::headroom::Headroom;
 use super::holds::{HOLDS_PER_SLOT_MAX, Hold, UnheldRecords};
 use super::round::{RoundResult, decide};
 use crate::base::refusal::Reason;
@@ -53,9 +56,17 @@ impl TestShard {
     }
 
     pub(in crate::machine) fn round(&mut self, calls: &[AuthorizationCall]) -> RoundResult<()> {
+        self.round_with(calls, None)
+    }
+
+    pub(super) fn round_with(
+        &mut self,
+        calls: &[AuthorizationCall],
+        headroom: Option<Arc<Headroom>>,
+    ) -> RoundResult<()> {
         let (root, now, view) = (&calls[0].customer, self.stamp, self.state.view());
         self.state.load(&self.blobs).unwrap();
-        let mut screening = self.state.screen(root, calls, now).unwrap();
+        let mut screening = self.state.screen(root, (calls, headroom), now).unwrap();
         if !screening.search.probes.is_empty() {
             let (mut writer, sent) = (Writer::new(), Vec::from_iter(calls.iter().map(row_of)));
             crate::machine::tests::test_shard::write(&mut writer, "acme", "gw", HeadMode::ById, &sent);
@@ -66,7 +77,7 @@ impl TestShard {
             source.counters.extend(view.held_usage(root, now).unwrap().counters(&source));
             (source, Vec::new())
         }));
-        decide((calls, &screening), (&cycles, now), &|_, _, _| ()).unwrap()
+        decide((calls, &screening), (screening.covered_cycles().unwrap_or(&cycles), now), &|_, _, _| ()).unwrap()
     }
 
     /// A word for each call of a round that is applied at once.

@@ -4,7 +4,10 @@
 use std::sync::Arc;
 
 use super::call::{AuthorizationCall, Denial, ExpectedRecord, TIME_TOLERANCE};
+use super::headroom::{Headroom, RatingBasis};
 use super::holds::{HeldCounter, Hold};
+use super::pending::PendingUsage;
+use super::rater::OpenCycle;
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
@@ -34,6 +37,12 @@ pub struct ScreenedRound {
     pub(super) calls: Vec<Result<ScreenedCall, Refusal>>,
     /// The records whose ids could be on disk.
     pub search: IdSearch,
+    /// `None` if the round can neither use nor make headroom.
+    pub(super) basis: Option<RatingBasis>,
+    /// The customer's headroom, if it is still valid.
+    pub(super) headroom: Option<Arc<Headroom>>,
+    /// It has room for all calls.
+    pub(super) is_covered: bool,
 }
 
 pub(super) struct ScreenedCall {
@@ -77,25 +86,38 @@ impl EarlierRecord {
 }
 
 impl State {
-    /// Screens some calls of one customer. The round must use a view of the same state.
+    /// Screens some calls of one customer. Unless its `headroom` covers them, the round needs a view of the same state.
     #[doc(hidden)]
     pub fn screen(
         &self,
         root: &AccountId,
-        calls: &[AuthorizationCall],
+        (calls, headroom): (&[AuthorizationCall], Option<Arc<Headroom>>),
         now: Timestamp,
     ) -> Result<ScreenedRound, Refusal> {
         let (live, customer) = self.live_customer(root)?;
         let (screener, mut probes) = (Screener { state: self, live, customer, now }, Vec::new());
-        let calls = calls.iter().map(|call| screener.call(call, &mut probes)).collect();
+        let (held, wants_balances) =
+            (PendingUsage::held(&live.data, customer, now), calls.iter().any(|call| call.wants_balances));
+        let calls = Vec::from_iter(calls.iter().map(|call| screener.call(call, &mut probes)));
         probes.sort_unstable();
         let search = IdSearch { probes, runs: self.id_runs.clone(), unsearched: Vec::new() };
         let number = live.data.holds.as_ref().map_or(0, |table| table.number(customer));
-        Ok(ScreenedRound { slot: live.data.slot, number, calls, search })
+
+        let basis = (!wants_balances).then(|| RatingBasis::of(self, &live.data.roots[customer], &held, now)).flatten();
+        let headroom = headroom.filter(|headroom| basis.as_ref().is_some_and(|basis| headroom.is_valid(basis, now)));
+        let records = calls.iter().flatten().flat_map(|call| &call.records);
+        let new = records.filter(|record| record.earlier.is_none()).map(|record| &record.hold);
+        let is_covered = headroom.as_ref().is_some_and(|headroom| headroom.covers(&live.data, &held.with(new)));
+        Ok(ScreenedRound { slot: live.data.slot, number, calls, search, basis, headroom, is_covered })
     }
 }
 
 impl ScreenedRound {
+    /// The cycles to decide with, if the customer's headroom has room for all calls.
+    pub fn covered_cycles(&self) -> Option<&[OpenCycle]> {
+        self.headroom.as_ref().filter(|_| self.is_covered)?.cycle().map(std::slice::from_ref)
+    }
+
     /// Adds the result of its `search`.
     pub fn add_findings(&mut self, findings: &IdFindings) {
         for record in self.calls.iter_mut().flatten().flat_map(|call| &mut call.records) {

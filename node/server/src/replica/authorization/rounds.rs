@@ -12,6 +12,7 @@ use reckoner_sdk::proto::{AllowanceRow, AuthorizeReply};
 use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::authorization::call::AuthorizationCall;
 use reckoner_shard::machine::authorization::change::HoldAction;
 use reckoner_shard::machine::authorization::round::{RoundResult, decide};
@@ -65,7 +66,8 @@ struct Round {
     is_over: bool,
 }
 
-type Input = Result<(ScreenedRound, View), Refusal>;
+/// The screened calls and their time, with a view unless the customer's headroom covers them.
+type Input = Result<(ScreenedRound, Timestamp, Option<Box<View>>), Refusal>;
 type Proposal = Result<RoundResult<Vec<AllowanceRow>>, Refusal>;
 
 /// A refusal that makes the caller's node try again.
@@ -147,17 +149,16 @@ impl Leader {
         self.resources.disks.admit(|| self.shard.voters()).map_err(|full| retry(full.message()))?;
         self.shard.group().read_barrier(READ_PATIENCE).await.map_err(retry)?;
         let time = self.shard.reading_closely().await.ok_or_else(|| retry("the cluster's time is not known yet"))?;
-        let (calls, blobs) =
-            (Vec::from_iter(rounds.iter().map(|round| round.calls.clone())), self.resources.catalogues.clone());
+        let calls = rounds.iter().map(|round| (round.calls.clone(), self.resources.headrooms.get(&round.key.1)));
+        let (calls, blobs) = (Vec::from_iter(calls), self.resources.catalogues.clone());
         let inputs = self.shard.inspect_with_views(move |state| {
             state.load(blobs.as_ref()).map_err(retry)?;
             let now = time.now.max(state.stamp());
-            Ok(Vec::from_iter(calls.iter().map(|calls| {
+            Ok(Vec::from_iter(calls.into_iter().map(|(calls, headroom)| {
                 let customer = &calls[0].customer;
-                let (screening, mut view) =
-                    (state.screen(customer, calls, now)?, state.view_of(slot_of(customer.as_str())));
-                view.stamp = now;
-                Ok((screening, view))
+                let screening = state.screen(customer, (&calls, headroom), now)?;
+                let view = screening.covered_cycles().is_none().then(|| state.view_of(slot_of(customer.as_str())));
+                Ok((screening, now, view.map(Box::new)))
             })))
         });
         inputs.await.map_err(retry)?
@@ -220,18 +221,33 @@ impl Leader {
 }
 
 async fn propose(resources: Arc<Resources>, calls: Arc<[AuthorizationCall]>, input: Input) -> Proposal {
-    let ((mut screening, mut view), root) = (input?, &calls[0].customer);
+    let (mut screening, now, view) = input?;
     if !screening.search.probes.is_empty() {
         let findings = id_search::search(&resources, &screening.search).boxed().await.map_err(retry)?;
         screening.add_findings(&findings);
     }
-    view.expand(root)?;
-    let now = view.stamp;
-    let cycles = view.authorizing_cycles(root, now)?;
+    match view {
+        Some(view) => rate(&resources, (calls, screening), (view, now)).boxed().await,
+        None => decide((&calls, &screening), (screening.covered_cycles().unwrap_or_default(), now), &replies::left),
+    }
+}
+
+async fn rate(
+    resources: &Arc<Resources>,
+    (calls, screening): (Arc<[AuthorizationCall]>, ScreenedRound),
+    (mut view, now): (Box<View>, Timestamp),
+) -> Proposal {
+    let root = calls[0].customer.clone();
+    view.stamp = now;
+    view.expand(&root)?;
+    let cycles = view.authorizing_cycles(&root, now)?;
     // The view is dropped here, so that the slot's next write copies nothing.
-    let sources = sources::with_holds(&resources, (&Arc::new(view), root), &cycles, now).await?;
+    let sources = sources::with_holds(resources, (&view.into(), &root), &cycles, now).await?;
 
     let workers = workers::for_size(resources.workers.as_ref(), sources.iter().map(Source::size).sum());
     let cycles = Vec::from_iter(sources.into_iter().map(|source| (source.fold, source.earlier)));
-    workers::run(workers, move || decide((&calls, &screening), (&cycles, now), &replies::left)).await.map_err(retry)?
+    let decided = workers::run(workers, move || decide((&calls, &screening), (&cycles, now), &replies::left));
+    let mut result = decided.await.map_err(retry)??;
+    result.headroom.take().into_iter().for_each(|headroom| resources.headrooms.insert(root.clone(), headroom));
+    Ok(result)
 }

@@ -16,6 +16,7 @@ from .authorization import Authorization, Denied
 from .client import AsyncReckoner, Reckoner
 from .customer import Customer, Estimate
 from .errors import BufferFull, ReckonerError, Refusal, Unavailable
+from .webhook import InvalidWebhook, Webhook, verify_webhook
 
 __all__ = [
     "AddAccountReply",
@@ -31,6 +32,7 @@ __all__ = [
     "Estimate",
     "GrantReply",
     "Hierarchy",
+    "InvalidWebhook",
     "Reckoner",
     "ReckonerError",
     "Refusal",
@@ -38,4 +40,6 @@ __all__ = [
     "SubscriptionPhase",
     "SubscriptionReply",
     "Unavailable",
+    "Webhook",
+    "verify_webhook",
 ]

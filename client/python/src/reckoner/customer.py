@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from decimal import Decimal
 from typing import Any, Literal, cast
+from uuid import UUID
 
 from ._api import (
     AddAccountReply,
@@ -30,6 +31,7 @@ from .values import exact
 # A float is rejected, because it is not exact.
 Number = int | Decimal | str
 Day = date | str
+GrantId = str | int | UUID
 
 
 def decimal_of(number: Number | None) -> Decimal | None:
@@ -40,9 +42,17 @@ def day_of(day: Day | None) -> str | None:
     return day.isoformat() if isinstance(day, date) else day
 
 
+def id_of(id: GrantId) -> str:
+    """The node rejects any other type. As text, `None` would make all such grants repeats of the first."""
+    return str(id) if isinstance(id, (int, UUID)) and not isinstance(id, bool) else cast(str, id)
+
+
 def lines_of(address: str | Sequence[str] | None) -> list[str] | None:
     if address is None:
         return None
+    if isinstance(address, (Mapping, set, frozenset, bytes)):
+        example = '["1 Main Street", "Springfield, IL 62701"]'
+        raise TypeError(f"the address is a {type(address).__name__}; pass its lines in order, such as {example}")
     return address.splitlines() if isinstance(address, str) else list(address)
 
 
@@ -179,7 +189,7 @@ class Customer:
         self,
         amount: Number,
         *,
-        id: str,
+        id: GrantId,
         text: str | None = None,
         effective: str | None = None,
         months: int | None = None,
@@ -187,13 +197,13 @@ class Customer:
     ) -> GrantReply:
         """Grant a credit, once for each `id`. It pays for charges until it is used up, or expires after `months`."""
         return self._api.amendments_grant_credit(
-            self.id, id=id, amount=decimal_of(amount), text=text, effective=effective, months=months, stage=stage
+            self.id, id=id_of(id), amount=decimal_of(amount), text=text, effective=effective, months=months, stage=stage
         )
 
     def grant_coupon(
         self,
         *,
-        id: str,
+        id: GrantId,
         percent: Number | None = None,
         amount: Number | None = None,
         months: int | None = None,
@@ -204,7 +214,7 @@ class Customer:
         """Take `percent` or `amount` off this cycle, off several `months` or `forever`, once for each `id`."""
         return self._api.amendments_grant_coupon(
             self.id,
-            id=id,
+            id=id_of(id),
             percent=decimal_of(percent),
             amount=decimal_of(amount),
             months=months,
@@ -213,16 +223,16 @@ class Customer:
             effective=effective,
         )
 
-    def end_grant(self, id: str, *, until: str | None = None) -> GrantReply:
+    def end_grant(self, id: GrantId, *, until: str | None = None) -> GrantReply:
         """End a credit or a coupon. `until` is the first cycle without it, and defaults to the next one."""
-        return self._api.amendments_end_grant(self.id, id, until=until)
+        return self._api.amendments_end_grant(self.id, id_of(id), until=until)
 
     def top_up(
-        self, amount: Number, *, id: str, prepayment: str | None = None, after_payment: bool = False
+        self, amount: Number, *, id: GrantId, prepayment: str | None = None, after_payment: bool = False
     ) -> GrantReply:
         """Add to the customer's prepayment or sell it a first one, once for each `id`."""
         return self._api.amendments_top_up(
-            self.id, id=id, amount=decimal_of(amount), prepayment=prepayment, after_payment=after_payment or None
+            self.id, id=id_of(id), amount=decimal_of(amount), prepayment=prepayment, after_payment=after_payment or None
         )
 
     def set_auto_top_up(

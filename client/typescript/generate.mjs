@@ -59,6 +59,21 @@ function aliasOf(alias, name) {
   ];
 }
 
+/** A method that iterates over all pages of a list. */
+function iteratorOf(name, pathNames, { "x-list": items }, reply) {
+  if (!items) return [];
+  const options = `options: Omit<NonNullable<Parameters<Api["${name}"]>[${pathNames.length}]>, "page_token"> = {}`;
+  const parameters = [...pathNames.map((own) => `${own}: string | number`), options].join(", ");
+  const call = `this.${name}(${[...pathNames, "{ ...options, page_token }"].join(", ")})`;
+  return [
+    "",
+    `  /** Iterates over the \`${items}\` of all pages of \`${name}\`. */`,
+    `  iter${name[0].toUpperCase()}${name.slice(1)}(${parameters}): AsyncGenerator<${reply}["${items}"][number]> {`,
+    `    return paginate((page_token) => ${call}, (page) => page.${items});`,
+    "  }",
+  ];
+}
+
 function methodOf({ verb, path, operation }) {
   const id = operation.operationId;
   const name = camelCase(METHOD_NAMES[id] ?? id);
@@ -72,7 +87,8 @@ function methodOf({ verb, path, operation }) {
     required: query.filter((own) => own.required).map((own) => own.name),
   };
 
-  const parameters = [...path.matchAll(/{(\w+)}/g)].map(([, own]) => `${own}: string | number`);
+  const pathNames = [...path.matchAll(/{(\w+)}/g)].map(([, own]) => own);
+  const parameters = pathNames.map((own) => `${own}: string | number`);
   const request = [`verb: "${verb.toUpperCase()}"`, `path: path\`${path.replaceAll("{", "${")}\``];
   if (mediaType && !body) {
     parameters.push("documents: Documents");
@@ -91,6 +107,7 @@ function methodOf({ verb, path, operation }) {
     `    return this.#call({ ${request.join(", ")} });`,
     "  }",
     ...(id in METHOD_NAMES ? aliasOf(camelCase(id), name) : []),
+    ...iteratorOf(name, pathNames, operation, typeOf(replyOf(operation))),
   ].join("\n");
 }
 
@@ -116,7 +133,7 @@ export class Api {
 
 ${operations.map(methodOf).join("\n\n")}
 }`;
-  return [`${HEAD}\nimport { path } from "./values.js";`, ...schemas.map(interfaceOf), api].join("\n\n") + "\n";
+  return [`${HEAD}\nimport { paginate, path } from "./values.js";`, ...schemas.map(interfaceOf), api].join("\n\n") + "\n";
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(TARGET, generate());

@@ -122,13 +122,17 @@ struct Serve {
     /// 'cluster init' once. A node joins only the first time it starts.
     #[arg(long, value_name = "SEED,...", value_delimiter = ',')]
     join: Vec<String>,
+    /// Start a test node, whose clock 'cluster clock' can advance, with a built-in payment sandbox. The clock starts now,
+    /// or at the given day or time. Needs a new data directory, which can never hold real bills.
+    #[arg(long, value_name = "START", num_args = 0..=1, default_missing_value = "now")]
+    test_clock: Option<String>,
 }
 
 impl Serve {
     /// The file, and what the command line says beside it.
     fn parts(self, globals: &Globals) -> (Option<PathBuf>, Flags) {
-        let Serve { data_dir, listen, advertise, shards, config, join } = self;
-        (config, Flags { data_dir, listen, advertise, shards, secret_file: globals.secret.clone(), join })
+        let Serve { data_dir, listen, advertise, shards, config, join, test_clock } = self;
+        (config, Flags { data_dir, listen, advertise, shards, secret_file: globals.secret.clone(), join, test_clock })
     }
 }
 

@@ -63,6 +63,21 @@ fn everyday_changes_work_together() {
 }
 
 #[test]
+fn a_test_clock_does_the_work_that_falls_due() {
+    run("test_clock");
+}
+
+#[test]
+fn the_api_pages_lists_and_replays_keyed_requests() {
+    run("test_api_conventions");
+}
+
+#[test]
+fn the_example_application_lives_through_14_months() {
+    run("test_example_app");
+}
+
+#[test]
 fn usage_is_authorized_within_caps() {
     run("test_authorizations");
 }

@@ -5,6 +5,8 @@
 
 pub mod calendars;
 pub mod cloud_events;
+#[doc(hidden)]
+pub mod event_parts;
 pub mod events;
 pub mod packing;
 pub mod records;

@@ -6,7 +6,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 25] = [
+const FILES: [&str; 27] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -32,7 +32,12 @@ const FILES: [&str; 25] = [
     "migration.proto",
     "sellers.proto",
     "authorizations.proto",
+    "plans.proto",
+    "test_clock.proto",
 ];
+
+/// Files whose messages no release has, so they can be non-exhaustive.
+const UNRELEASED: [&str; 3] = ["authorizations.proto", "plans.proto", "test_clock.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     FILES.iter().for_each(|file| println!("cargo:rerun-if-changed={file}"));
@@ -49,7 +54,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for name in grown {
         config.type_attribute(format!(".reckoner.v1.{name}V2"), "#[non_exhaustive]");
     }
-    let unreleased = descriptors.file.iter().filter(|file| file.name() == "authorizations.proto");
+    let unreleased = descriptors.file.iter().filter(|file| UNRELEASED.contains(&file.name()));
     for message in unreleased.flat_map(|file| &file.message_type) {
         config.type_attribute(format!(".reckoner.v1.{}", message.name()), "#[non_exhaustive]");
     }

@@ -18,6 +18,7 @@ mod profiles;
 mod receivables;
 mod reports;
 mod sellers;
+mod test_clock;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,19 +2,21 @@
 
 import { randomUUID } from "node:crypto";
 
-import { Api, type Hierarchy } from "./api.js";
+import { Api, type Event, type Hierarchy, type PlanSummary } from "./api.js";
 import { authorize, workUnder, type AuthorizeOptions, type Authorization } from "./authorization.js";
 import { Customer } from "./customer.js";
 import { Unavailable } from "./errors.js";
 import { Log, type Logger } from "./log.js";
 import { Queue, type QueueSettings } from "./queue.js";
-import { entryOf, type OnRefused, type RecordArguments } from "./record.js";
+import { entryOf, entryOfUsage, type OnRefused, type RecordArguments, type RecordOptions, type Usage } from "./record.js";
 import { Spool } from "./spool.js";
 import { Transport } from "./transport.js";
 import { entriesOf, spell, toJson, type ApiRequest } from "./values.js";
 
 /** How long the buffer may take to drain when the client is closed or its process ends. */
 const EXIT_PATIENCE_MS = 10_000;
+
+const DAY_MS = 86_400_000;
 
 export interface Settings {
   /** One or more addresses, in an array or separated by commas. The default is RECKONER_URL or RECKONER_ENDPOINT. */
@@ -33,6 +35,8 @@ export interface Settings {
   patienceMs?: number;
   /** The default is `console`. */
   logger?: Logger;
+  /** Takes the default time of usage from the node's test clock. RECKONER_TEST_CLOCK=1 does the same. */
+  testClock?: boolean;
 }
 
 /** The fields of a Hierarchy document. */
@@ -60,9 +64,11 @@ export class Reckoner {
   readonly #patienceMs: number;
   readonly #settings: QueueSettings;
   #queue: Queue | undefined;
+  /** How far the test clock was ahead when it was last read. Undefined without a test clock. */
+  #clockOffsetMs: number | undefined;
 
   constructor(settings: Settings = {}) {
-    const { url, token, producer, onRefused, spool, buffer = 100_000, patienceMs, logger, ...others } = settings;
+    const { url, token, producer, onRefused, spool, buffer = 100_000, patienceMs, logger, testClock, ...others } = settings;
     const [unknown] = Object.keys(others);
     if (unknown) throw new TypeError(`"${unknown}" is not a setting; pass an object such as { url, token, producer }`);
     if (!(buffer >= 1)) throw new RangeError("buffer must be at least 1");
@@ -76,6 +82,7 @@ export class Reckoner {
     this.#producer = producer ?? "typescript";
     this.#logger = logger ?? console;
     this.#patienceMs = patienceMs ?? 30_000;
+    this.#clockOffsetMs = testClock || /^(1|true)$/i.test(env.RECKONER_TEST_CLOCK ?? "") ? 0 : undefined;
     this.#settings = {
       transport: new Transport(urls, bearer.trim(), env.RECKONER_CA),
       log: new Log(this.#logger),
@@ -88,15 +95,23 @@ export class Reckoner {
   }
 
   /** Queues a usage record and returns its id. Throws `BufferFull` if the buffer has no room. */
-  record(...record: RecordArguments): string {
-    const entry = entryOf(this.#producer, ...record);
+  record(...[meter, account, quantity, options]: RecordArguments): string {
+    const entry = entryOf(this.#producer, meter, account, quantity, this.#withTime(options));
+    this.#ownQueue().add(entry);
+    return entry.id;
+  }
+
+  /** Like `record`, but one event feeds several meters, as in `{ input: 900, output: 200 }`. */
+  recordUsage(account: string, usage: Usage, options?: RecordOptions): string {
+    const entry = entryOfUsage(this.#producer, account, usage, this.#withTime(options));
     this.#ownQueue().add(entry);
     return entry.id;
   }
 
   /** Like `record`, but waits for room in the buffer. The record is queued when the promise resolves. */
-  async recordOrWait(...record: RecordArguments): Promise<string> {
-    const entry = entryOf(this.#producer, ...record);
+  async recordOrWait(...[meter, account, quantity, options]: RecordArguments): Promise<string> {
+    if (this.#clockOffsetMs !== undefined) await this.now();
+    const entry = entryOf(this.#producer, meter, account, quantity, this.#withTime(options));
     await this.#ownQueue().addOrWait(entry);
     return entry.id;
   }
@@ -107,7 +122,9 @@ export class Reckoner {
   authorize(options: AuthorizeOptions): Promise<Authorization>;
   async authorize(options: AuthorizeOptions, work?: (hold: Authorization) => unknown): Promise<unknown> {
     const connection = { transport: this.#settings.transport, producer: this.#producer, logger: this.#logger };
-    const hold = await authorize({ ...connection, queue: (...record) => this.recordOrWait(...record) }, options);
+    if (this.#clockOffsetMs !== undefined) await this.now();
+    const queue = (...record: RecordArguments): Promise<string> => this.recordOrWait(...record);
+    const hold = await authorize({ ...connection, queue }, { ...options, ...this.#withTime({ time: options.time }) });
     return work ? workUnder(hold, work) : hold;
   }
 
@@ -132,6 +149,45 @@ export class Reckoner {
     if (this.#queue === queue) this.#queue = undefined;
     running.delete(queue);
     queue.stop();
+  }
+
+  /** The time that usage gets by default. With a test clock, this asks the node. */
+  async now(): Promise<Date> {
+    return this.#clockOffsetMs === undefined ? new Date() : this.#followClock((await this.api.testClockShow()).now);
+  }
+
+  /**
+   * Flushes, then moves a test node's clock `to` a day or time, or by `days`. Resolves to the new time when the renewals,
+   * closes, payments and webhooks that fell due are done. Without options, it only waits for the work that is due now.
+   */
+  async advanceClock({ to, days }: { to?: Date | string; days?: number } = {}): Promise<Date> {
+    if (to !== undefined && days !== undefined) throw new TypeError("pass either `to` or `days`");
+    let now = this.#followClock((await this.api.testClockShow()).now);
+    await this.flush({ timeoutMs: this.#patienceMs });
+    const target = typeof to === "string" ? to : (to ?? new Date(now.getTime() + (days ?? 0) * DAY_MS)).toISOString();
+    for (;;) {
+      const [before, reply] = [now.toISOString().slice(0, 10), await this.api.testClockAdvance({ to: target })];
+      now = this.#followClock(reply.now);
+      if (reply.state === "done") return now;
+      if (reply.now.startsWith(before)) {
+        throw new Unavailable(202, "OUTCOME_UNKNOWN", `work that is due on ${before} does not finish. ${reply.waiting_for}`);
+      }
+    }
+  }
+
+  /** Iterates over all customers. */
+  customers(): AsyncGenerator<Hierarchy> {
+    return this.api.iterDocumentsListAccounts();
+  }
+
+  /** Iterates over the plans that a customer can subscribe to. */
+  plans(options: { catalogue?: string } = {}): AsyncGenerator<PlanSummary> {
+    return this.api.iterPlansList(options);
+  }
+
+  /** Iterates over the event feed, or only over `types` such as "payment.*". */
+  events(options: { types?: string[]; customer?: string } = {}): AsyncGenerator<Event> {
+    return this.api.iterEventsListAllEvents(options);
   }
 
   /** Returns a handle for a customer, without calling the cluster. */
@@ -178,6 +234,16 @@ export class Reckoner {
       throw new Unavailable(202, "OUTCOME_UNKNOWN", `job ${job} has not finished yet; call signup() again`);
     }
     return this.customer(customer);
+  }
+
+  #followClock(now: string): Date {
+    this.#clockOffsetMs = Date.parse(now) - Date.now();
+    return new Date(now);
+  }
+
+  #withTime(options: RecordOptions = {}): RecordOptions {
+    if (this.#clockOffsetMs === undefined) return options;
+    return { ...options, time: options.time ?? new Date(Date.now() + this.#clockOffsetMs) };
   }
 
   #ownQueue(): Queue {

@@ -8,6 +8,7 @@ import type {
   Bill,
   BillDetail,
   BillSummary,
+  Checkout,
   CustomerProfile,
   EndCustomerReply,
   GrantReply,
@@ -147,6 +148,16 @@ export class Customer {
   /** Adds an account, whose usage is billed to this customer. */
   addAccount(id: string, options: Options<"amendmentsAddAccount", "id"> = {}): Promise<AddAccountReply> {
     return this.#api.amendmentsAddAccount(this.id, { ...options, id });
+  }
+
+  /** Raises the event "signal.raised" whenever the credits and prepayments that are left fall below an amount. */
+  async setLowBalanceAlert(below: Quantity): Promise<void> {
+    await this.#api.eventsPutWatch(this.id, "low-balance", { kind: "low_balance", amount: below });
+  }
+
+  /** Returns the payment provider's page on which the customer saves a card and, with `pay`, pays its open bills. */
+  checkout(returnUrl: string, { pay = false }: { pay?: boolean } = {}): Promise<Checkout> {
+    return this.#api.collectionCreateCheckout(this.id, this.id, { purpose: pay ? "pay" : "save", return_url: returnUrl });
   }
 
   /** Ends the customer and issues its final bills. `on` is the first day without service, and defaults to now. */

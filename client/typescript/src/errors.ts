@@ -11,6 +11,8 @@ export class ReckonerError extends Error {
     readonly detail: string,
     /** The problems of an invalid request, one for each field. */
     readonly invalid: unknown[] = [],
+    /** Identifies the request in the node's log and traces, if a node answered. */
+    readonly requestId?: string,
   ) {
     super(`${reason}: ${detail}`);
   }

@@ -6,6 +6,6 @@ export { Reckoner, type NewCustomer, type Settings, type SignupOptions } from ".
 export { Customer, Estimate, type ProfileChanges, type SubscriptionOptions } from "./customer.js";
 export { BufferFull, InvalidWebhook, ReckonerError, Unavailable } from "./errors.js";
 export type { Logger } from "./log.js";
-export type { OnRefused, RecordOptions, Refusal, UsageEvent } from "./record.js";
+export type { OnRefused, RecordOptions, Refusal, Usage, UsageEvent } from "./record.js";
 export type { Decimal, Documents, Instant, Int64, Quantity } from "./values.js";
 export { verifyWebhook, type Webhook, type WebhookHeaders } from "./webhook.js";

@@ -186,6 +186,9 @@ export class Queue {
     await batch.file?.sync().catch((error: unknown) => this.#warnOfSpool(error));
     for (let tries = 0; !this.#isStopped; tries++) {
       const { status, json, retryAfter } = await transport.once(request);
+      for (const usage of Array.isArray(json.unpriced) ? json.unpriced : []) {
+        log.warnRarely(`this usage was counted but has no price; add a SKU for it: ${JSON.stringify(usage)}`);
+      }
       if ("counts" in json && Array.isArray(json.events) && !isRetried(status)) return json.events as Verdict[];
       if (this.#isStopped) break;
 

@@ -62,16 +62,42 @@ export interface Entry {
 
 export type RecordArguments = [meter: string, account: string, quantity?: Quantity | null, options?: RecordOptions];
 
+/** The quantities of one piece of work, by meter. */
+export type Usage = Record<string, Quantity>;
+
 export function entryOf(
   producer: string,
   ...[meter, account, quantity, options = {}]: RecordArguments
+): Entry & { id: string } {
+  return entryWith(producer, meter, account, ifPresent(quantity, quantityOf), options);
+}
+
+/** One event for several meters. With one meter, it is an ordinary event, as in an authorization. */
+export function entryOfUsage(
+  producer: string,
+  account: string,
+  usage: Usage,
+  options: RecordOptions,
+): Entry & { id: string } {
+  const quantities = Object.entries(usage).map(([meter, quantity]) => [meter, quantityOf(quantity)] as const);
+  const [first] = quantities;
+  if (!first) throw new TypeError("usage needs at least one meter, such as { input: 900, output: 200 }");
+  return entryWith(producer, first[0], account, quantities.length > 1 ? Object.fromEntries(quantities) : first[1], options);
+}
+
+function entryWith(
+  producer: string,
+  meter: string,
+  account: string,
+  quantity: string | Record<string, string> | undefined,
+  options: RecordOptions,
 ): Entry & { id: string } {
   const { id, time, operation, region, end, amount, corrects, attributes, onRefused, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown) throw new TypeError(`record has no option "${unknown}"; put the meter's attributes in \`attributes\``);
 
   const fields = {
-    quantity: ifPresent(quantity, quantityOf),
+    quantity,
     operation: ifPresent(operation, spell),
     region: ifPresent(region, spell),
     end: ifPresent(end, instant),

@@ -35,7 +35,7 @@ export interface HttpRequest {
 
 export interface HttpReply {
   status: number;
-  json: { reason?: string; detail?: string; invalid?: unknown[]; [name: string]: unknown };
+  json: { reason?: string; detail?: string; invalid?: unknown[]; request_id?: string; [name: string]: unknown };
   /** The body, if it has the media type that the header `accept` asked for. */
   file?: Uint8Array;
   retryAfter?: string;
@@ -107,7 +107,7 @@ export class Transport {
       const pause = pauseMs(tries, retryAfter);
       if (!isRetried(status) || performance.now() + pause > deadline) {
         const Failure = isRetried(status) ? Unavailable : ReckonerError;
-        throw new Failure(status, json.reason ?? "", json.detail ?? "", json.invalid);
+        throw new Failure(status, json.reason ?? "", json.detail ?? "", json.invalid, json.request_id);
       }
       await sleep(pause);
     }

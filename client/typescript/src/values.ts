@@ -131,3 +131,16 @@ export function fromJson(text: string): unknown {
     typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value,
   );
 }
+
+/** Yields the items of each page. Only an empty token ends a list, since a page can be empty before the last. */
+export async function* paginate<Page extends { next_page_token?: string }, Item>(
+  readPage: (token: string | undefined) => Promise<Page>,
+  itemsOf: (page: Page) => Item[],
+): AsyncGenerator<Item> {
+  let token: string | undefined;
+  do {
+    const page = await readPage(token);
+    yield* itemsOf(page);
+    token = page.next_page_token;
+  } while (token);
+}

@@ -30,6 +30,7 @@ use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::net::Listener;
+use crate::base::test_clock::TestClock;
 use crate::base::tls;
 use crate::drive::admin::clock_watch;
 use crate::drive::admin::disk_watch;
@@ -40,6 +41,7 @@ use crate::drive::supervisor::{self, Supervisor};
 use crate::outside::https::Outbound;
 use crate::outside::mail::smtp::Mailer;
 use crate::outside::provider::{HttpProvider, Provider};
+use crate::outside::sandbox::Sandbox;
 use crate::outside::stripe::payments::{API_URL, Stripe};
 use crate::peers::channel::connector;
 use crate::peers::check_results::AllChecks;
@@ -50,6 +52,7 @@ use crate::routing::context::Context;
 use crate::routing::identity_check::{self, Fenced};
 use crate::start::environment::Environment;
 use crate::start::joining::{self, JoinError};
+use crate::start::test_node;
 use crate::store::bills::BillStore as _;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
@@ -96,19 +99,31 @@ pub struct Node {
     supervisor: ActorRef<supervisor::Message>,
     server: Server,
     data: Option<Arc<DataDir>>,
+    /// The payment provider of a test node.
+    sandbox: Option<Sandbox>,
 }
 
 impl Node {
     /// Starts a node on its data directory, listening where the settings say.
-    pub async fn open(config: Config, secret: Secret) -> Result<Node, StartError> {
+    pub async fn open(mut config: Config, secret: Secret) -> Result<Node, StartError> {
         config.check()?;
         let data = DataDir::open(&config.data_dir)?;
+        let test_clock = TestClock::open(&config, data.identity()?.is_none())?.map(Arc::new);
+        let sandbox = match &test_clock {
+            Some(clock) => test_node::start_sandbox(&mut config, clock.clone()).await?,
+            None => None,
+        };
         let listener = listen(&config, &secret).await?;
         let own = config.advertised(listener.address);
         let founders = config.founders(&own);
         let founding = (config.members.len() > 1).then(|| (new_cluster(&config, &founders), config.own_id()));
         identity_check::at_start(&config, &secret, &data, &own, listener.address, founding).await?;
-        let node = Node::open_in(config, secret, data, listener, |environment| environment).await?;
+        let with_clock = |environment| match test_clock {
+            Some(clock) => Environment { clock: clock.clone(), test_clock: Some(clock), ..environment },
+            None => environment,
+        };
+        let mut node = Node::open_in(config, secret, data, listener, with_clock).await?;
+        node.sandbox = sandbox;
         let data = node.data.as_ref().map_or_else(Weak::new, Arc::downgrade);
         task::spawn(identity_check::watch(Arc::downgrade(&node.context), data));
         Ok(node)
@@ -186,7 +201,7 @@ impl Node {
         if is_in_doubt {
             task::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
         }
-        Ok(Node { context, supervisor, server, data: None })
+        Ok(Node { context, supervisor, server, data: None, sandbox: None })
     }
 
     /// The address that others are told.
@@ -435,7 +450,8 @@ fn provider_of(config: &Config) -> Result<Option<Arc<dyn Provider>>, BadSetting>
     let key = config.payment_provider_key_file.as_deref().map(read_private).transpose();
     let key = key.map_err(|error| BadSetting { setting: "payment_provider_key_file", message: error.to_string() })?;
     let provider = HttpProvider::new(address, key.map(|key| key.trim().to_owned()));
-    Ok(Some(Arc::new(provider.map_err(|message| BadSetting { setting: "payment_provider", message })?)))
+    let provider = provider.map_err(|message| BadSetting { setting: "payment_provider", message })?;
+    Ok(Some(Arc::new(provider.with_hosted_pages(config.payment_provider_pages))))
 }
 
 fn share(
@@ -482,6 +498,7 @@ fn share(
         headrooms: Default::default(),
         run_indexes: Default::default(),
         clock: environment.clock,
+        test_clock: environment.test_clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
         fold_turns: crate::base::workers::FoldTurns::default(),

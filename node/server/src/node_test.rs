@@ -405,6 +405,7 @@ async fn a_refused_flush_stops_the_node() {
     let listener = listen(&Config { listen: "127.0.0.1:0".into(), ..Config::default() }, &secret()).await.unwrap();
     let address = listener.address.to_string();
     let environment = Environment {
+        test_clock: None,
         journal: Arc::new(disk.journal(Arc::new(move |reason: &str| raised.raise(reason)))),
         snapshots: Arc::new(disk.snapshots()),
         room: Room::new(Arc::new(disk.clone()), 0),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::billing::BillingClerk;
 use super::changes;
+use super::keyed_calls;
 use super::terms::Terms;
 use super::wallet::Wallet;
 use crate::world::World;
@@ -34,6 +35,7 @@ async fn run(world: &World) -> turmoil::Result {
         let terms = Terms::draw(cycle.parse()?, history.last(), &mut random);
         changes::make_at_once(world, &terms, &mut random).await?;
         changes::check_in_force(&client, &terms).await?;
+        keyed_calls::send(world, &terms).await;
         billing.live_through(&terms, history.last(), cycle == CYCLES[2]).await?;
         world.heard(&format!("the business has closed {cycle}"));
         history.push(terms);
@@ -43,6 +45,7 @@ async fn run(world: &World) -> turmoil::Result {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     changes::check_no_trace(world, &client).await?;
+    keyed_calls::check(world, &history[0]).await?;
     wallet.check(&client).await?;
     billing.check_bills(world).await
 }

@@ -7,6 +7,7 @@
 pub(crate) mod actor;
 mod billing;
 mod changes;
+mod keyed_calls;
 pub(crate) mod prepaid;
 pub(crate) mod terms;
 mod wallet;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::backup::{self, BackupArguments};
 use super::nodes::{self, LeadersCommand, NodeRow, NodesCommand, node_row, node_table};
 use super::shards::{self, ShardRow, ShardsCommand, shard_row, shard_table};
+use super::test_clock::{self, ClockArguments};
 use crate::migration::describe;
 use crate::output::Out;
 use crate::{Exit, Globals};
@@ -51,6 +52,8 @@ pub enum ClusterCommand {
     /// Print the version, settings, catalogues, token permissions and webhook types as JSON, for use with 'parity'. The
     /// output contains no secrets and no customers
     Describe,
+    /// Show or advance the clock of a node that was started with --test-clock
+    Clock(ClockArguments),
 }
 
 /// Runs `cluster ...`.
@@ -63,6 +66,7 @@ pub async fn run(command: ClusterCommand, globals: &Globals, out: &Out) -> Resul
         ClusterCommand::Leaders(LeadersCommand::Balance(mode)) => nodes::balance(&mode, globals, out).await,
         ClusterCommand::Backup(arguments) => backup::run(arguments, globals, out).await,
         ClusterCommand::Describe => describe::run(globals, out).await,
+        ClusterCommand::Clock(arguments) => test_clock::run(arguments, globals, out).await,
     }
 }
 

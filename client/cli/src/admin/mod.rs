@@ -7,3 +7,4 @@ pub mod checks;
 pub mod cluster;
 pub mod nodes;
 pub mod shards;
+mod test_clock;

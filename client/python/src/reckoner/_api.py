@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from .values import decode
+from .values import decode, paginate
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,6 +45,7 @@ class ListRefusalsReply:
 
     refusals: list[RefusedRecords]
     silent: list[int]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -310,6 +312,7 @@ class ListSubscriptionsReply:
     """The phases of all of a customer's subscriptions, according to the newest contract version."""
 
     phases: list[SubscriptionPhase]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -492,6 +495,14 @@ class OverviewReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ListInvoicesReply:
+    """A page of invoices."""
+
+    invoices: list[BillSummary]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class IssuedReply:
     """The documents of a void or a one-off invoice."""
 
@@ -543,6 +554,7 @@ class NumberSeriesReply:
 
     paused: bool
     series: list[NumberSeries]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -777,6 +789,7 @@ class ListJobsReply:
     """A list of recent jobs."""
 
     jobs: list[JobSummary]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -882,6 +895,7 @@ class ListCataloguesReply:
     """A list of catalogue versions."""
 
     versions: list[CatalogueVersion]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1122,6 +1136,7 @@ class TokensReply:
     """A list of tokens."""
 
     tokens: list[Token]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1261,6 +1276,7 @@ class PayersReply:
     """The receivables ledgers of a customer's payers, read at a single point in time."""
 
     payers: list[Payer]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1411,6 +1427,7 @@ class EndpointsReply:
     """A list of webhook endpoints."""
 
     endpoints: list[Endpoint]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1430,6 +1447,7 @@ class WatchesReply:
     """A customer's alert rules."""
 
     watches: list[UsageWatch]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1621,6 +1639,7 @@ class ListAgreementsReply:
     """A buyer's agreements."""
 
     agreements: list[Agreement]
+    next_page_token: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1646,6 +1665,35 @@ class CycleTotalsReply:
     cycle: str
     totals: list[PayerCycleTotal]
     balances: list[AllowanceRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanSummary:
+    """One version of a plan."""
+
+    name: str
+    catalogue: str
+    effective: str
+    currency: str
+    document: Any
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListPlansReply:
+    """A list of plans."""
+
+    plans: list[PlanSummary]
+    next_page_token: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class TestClockReply:
+    """The state of the test clock."""
+
+    now: datetime
+    state: str
+    waiting_for: str
+    payment_provider: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1677,10 +1725,14 @@ class Api:
         producer name. Roles: producer."""
         return decode(OpenProducerReply, self._call("POST", "/v1/producers/{producer}/epochs", {"producer": producer}, {}, {"epoch": epoch, "file": file}))
 
-    def usage_list_refusals(self, *, producer: str | None = None) -> ListRefusalsReply:
+    def usage_list_refusals(self, *, producer: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListRefusalsReply:
         """Lists recently rejected usage records. Each node keeps its latest 1,024 rejections until it stops. Roles:
         producer, reader, billing, operator, auditor."""
-        return decode(ListRefusalsReply, self._call("GET", "/v1/refusals", {}, {"producer": producer}))
+        return decode(ListRefusalsReply, self._call("GET", "/v1/refusals", {}, {"producer": producer, "page_size": page_size, "page_token": page_token}))
+
+    def iter_usage_list_refusals(self, *, producer: str | None = None, page_size: int | None = None) -> Iterator[RefusedRecords]:
+        """Iterates over the `refusals` of all pages of `usage_list_refusals`."""
+        return paginate(lambda token: self.usage_list_refusals(producer=producer, page_size=page_size, page_token=token), "refusals")
 
     def amendments_grant_credit(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, text: str | None = None, effective: str | None = None, months: int | None = None, stage: str | None = None) -> GrantReply:
         """Grants a credit, which pays for charges until it is used up or expires. Roles: billing."""
@@ -1740,10 +1792,14 @@ class Api:
         cost. Repeating a request has no further effect. Roles: billing."""
         return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment}))
 
-    def bills_list_subscriptions(self, customer: str | int) -> ListSubscriptionsReply:
+    def bills_list_subscriptions(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListSubscriptionsReply:
         """Lists a customer's subscriptions and the plan in effect during each period. Roles: reader, billing, auditor,
         customer."""
-        return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {}))
+        return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_bills_list_subscriptions(self, customer: str | int, *, page_size: int | None = None) -> Iterator[SubscriptionPhase]:
+        """Iterates over the `phases` of all pages of `bills_list_subscriptions`."""
+        return paginate(lambda token: self.bills_list_subscriptions(customer, page_size=page_size, page_token=token), "phases")
 
     def bills_show(self, customer: str | int, number: str | int, *, payer: str | None = None) -> BillsReply:
         """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
@@ -1759,6 +1815,10 @@ class Api:
         """Lists summaries of a customer's issued bills. Roles: reader, billing, auditor, customer."""
         return decode(ListBillsReply, self._call("GET", "/v1/customers/{customer}/bills", {"customer": customer}, {"payer": payer, "cycle": cycle, "page_size": page_size, "page_token": page_token}))
 
+    def iter_bills_list(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, page_size: int | None = None) -> Iterator[BillSummary]:
+        """Iterates over the `bills` of all pages of `bills_list`."""
+        return paginate(lambda token: self.bills_list(customer, payer=payer, cycle=cycle, page_size=page_size, page_token=token), "bills")
+
     def bills_explain(self, customer: str | int, number: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
         """Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/bills/{number}/lines/{line}", {"customer": customer, "number": number, "line": line}, {"payer": payer, "cycle": cycle}))
@@ -1772,6 +1832,10 @@ class Api:
     def bills_get_usage(self, customer: str | int, *, cycle: str | None = None, account: str | None = None, page_size: int | None = None, page_token: str | None = None) -> GetUsageReply:
         """Lists a customer's usage counters for a billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(GetUsageReply, self._call("GET", "/v1/customers/{customer}/counters", {"customer": customer}, {"cycle": cycle, "account": account, "page_size": page_size, "page_token": page_token}))
+
+    def iter_bills_get_usage(self, customer: str | int, *, cycle: str | None = None, account: str | None = None, page_size: int | None = None) -> Iterator[UsageCounter]:
+        """Iterates over the `counters` of all pages of `bills_get_usage`."""
+        return paginate(lambda token: self.bills_get_usage(customer, cycle=cycle, account=account, page_size=page_size, page_token=token), "counters")
 
     def bills_query_usage(self, customer: str | int, *, meter: str | None = None, from_: str | None = None, to: str | None = None, window: str | None = None, zone: str | None = None, group_by: list[str] | None = None, account: list[str] | None = None, payer: list[str] | None = None, group: list[str] | None = None, operation: list[str] | None = None, region: list[str] | None = None, attribute: list[str] | None = None) -> QueryUsageReply:
         """Aggregates a meter's usage by time window and group. Roles: reader, billing, auditor, customer."""
@@ -1793,6 +1857,24 @@ class Api:
         comparison. Roles: reader, billing, auditor."""
         return decode(OverviewReply, self._call("GET", "/v1/cycles/{cycle}", {"cycle": cycle}, {"page_size": page_size, "page_token": page_token}))
 
+    def iter_bills_overview(self, cycle: str | int, *, page_size: int | None = None) -> Iterator[OverviewRow]:
+        """Iterates over the `rows` of all pages of `bills_overview`."""
+        return paginate(lambda token: self.bills_overview(cycle, page_size=page_size, page_token=token), "rows")
+
+    def invoices_list(self, customer: str | int, *, payer: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListInvoicesReply:
+        """Lists a customer's invoices and credit notes with their payment status, the most recently issued first.
+        Roles: reader, billing, auditor, customer."""
+        return decode(ListInvoicesReply, self._call("GET", "/v1/customers/{customer}/invoices", {"customer": customer}, {"payer": payer, "page_size": page_size, "page_token": page_token}))
+
+    def iter_invoices_list(self, customer: str | int, *, payer: str | None = None, page_size: int | None = None) -> Iterator[BillSummary]:
+        """Iterates over the `invoices` of all pages of `invoices_list`."""
+        return paginate(lambda token: self.invoices_list(customer, payer=payer, page_size=page_size, page_token=token), "invoices")
+
+    def invoices_create(self, customer: str | int, *, payer: str | None = None, reference: str | None = None, lines: list[dict] | None = None, preview: bool | None = None) -> IssuedReply:
+        """Issues a one-off invoice with free lines. The contract's taxes and billing currency apply, but its discounts,
+        credits and commitments do not. Requests with the same `reference` are idempotent. Roles: billing."""
+        return decode(IssuedReply, self._call("POST", "/v1/customers/{customer}/invoices", {"customer": customer}, {}, {"payer": payer, "reference": reference, "lines": lines, "preview": preview}))
+
     def invoices_refund_line(self, customer: str | int, number: str | int, line: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
         """Issues a credit note for the charge of one line of a bill, with that charge's tax. The charge includes the
         other tiers and the discounts of the same usage or fee. If nothing of it remains to credit, the response
@@ -1810,25 +1892,28 @@ class Api:
         documents. Roles: billing."""
         return decode(IssuedReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/void", {"customer": customer, "number": number}, {}, {"reason": reason, "contract": contract, "latest_catalogue": latest_catalogue, "confirm": confirm}))
 
-    def invoices_create(self, customer: str | int, *, payer: str | None = None, reference: str | None = None, lines: list[dict] | None = None, preview: bool | None = None) -> IssuedReply:
-        """Issues a one-off invoice with free lines. The contract's taxes and billing currency apply, but its discounts,
-        credits and commitments do not. Requests with the same `reference` are idempotent. Roles: billing."""
-        return decode(IssuedReply, self._call("POST", "/v1/customers/{customer}/invoices", {"customer": customer}, {}, {"payer": payer, "reference": reference, "lines": lines, "preview": preview}))
-
-    def invoices_list_unpriced(self, *, cycle: str | None = None, page_token: str | None = None) -> ListUnpricedReply:
+    def invoices_list_unpriced(self, *, cycle: str | None = None, page_token: str | None = None, page_size: int | None = None) -> ListUnpricedReply:
         """Lists the closed billing cycles that have usage without a charge. A page can be empty even if more pages
         follow. Roles: reader, billing, auditor."""
-        return decode(ListUnpricedReply, self._call("GET", "/v1/unpriced", {}, {"cycle": cycle, "page_token": page_token}))
+        return decode(ListUnpricedReply, self._call("GET", "/v1/unpriced", {}, {"cycle": cycle, "page_token": page_token, "page_size": page_size}))
+
+    def iter_invoices_list_unpriced(self, *, cycle: str | None = None, page_size: int | None = None) -> Iterator[UnpricedCycle]:
+        """Iterates over the `cycles` of all pages of `invoices_list_unpriced`."""
+        return paginate(lambda token: self.invoices_list_unpriced(cycle=cycle, page_size=page_size, page_token=token), "cycles")
 
     def invoices_dismiss_unpriced(self, customer: str | int, cycle: str | int) -> UnpricedCycle:
         """Removes a customer's unpriced usage in one billing cycle from the exception queue. The usage can still be
         billed. Roles: billing."""
         return decode(UnpricedCycle, self._call("DELETE", "/v1/customers/{customer}/cycles/{cycle}/unpriced", {"customer": customer, "cycle": cycle}, {}))
 
-    def numbers_list_series(self) -> NumberSeriesReply:
+    def numbers_list_series(self, *, page_size: int | None = None, page_token: str | None = None) -> NumberSeriesReply:
         """Lists the series that have started, with the numbers that have no bill. Roles: reader, billing, operator,
         auditor."""
-        return decode(NumberSeriesReply, self._call("GET", "/v1/number-series", {}, {}))
+        return decode(NumberSeriesReply, self._call("GET", "/v1/number-series", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_numbers_list_series(self, *, page_size: int | None = None) -> Iterator[NumberSeries]:
+        """Iterates over the `series` of all pages of `numbers_list_series`."""
+        return paginate(lambda token: self.numbers_list_series(page_size=page_size, page_token=token), "series")
 
     def numbers_find(self, invoice_number: str | int) -> FindNumberReply:
         """Finds the bill with an invoice number, among all customers. Roles: reader, billing, auditor."""
@@ -1860,6 +1945,10 @@ class Api:
         return decode(ListAccountsReply, self._call("GET", "/v1/customers/{customer}", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
 
     documents_list_accounts_2 = documents_show_customer
+
+    def iter_documents_show_customer(self, customer: str | int, *, page_size: int | None = None) -> Iterator[Account]:
+        """Iterates over the `accounts` of all pages of `documents_show_customer`."""
+        return paginate(lambda token: self.documents_show_customer(customer, page_size=page_size, page_token=token), "accounts")
 
     def offboarding_erase(self, customer: str | int) -> RemovalReply:
         """Erases the contact data, payment methods and links of a customer that has ended and has a zero balance. The
@@ -1897,6 +1986,10 @@ class Api:
         """Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor."""
         return decode(ListAccountsReply, self._call("GET", "/v1/customers", {}, {"page_size": page_size, "page_token": page_token}))
 
+    def iter_documents_list_accounts(self, *, page_size: int | None = None) -> Iterator[Hierarchy]:
+        """Iterates over the `customers` of all pages of `documents_list_accounts`."""
+        return paginate(lambda token: self.documents_list_accounts(page_size=page_size, page_token=token), "customers")
+
     def documents_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
         """Creates up to 10,000 single-account customers on standard contracts. The response has a result for each row.
         Importing the same rows again has no effect. Roles: billing."""
@@ -1910,9 +2003,13 @@ class Api:
         """Retrieves the status of a job. Roles: billing."""
         return decode(JobReply, self._call("GET", "/v1/jobs/{job}", {"job": job}, {}))
 
-    def documents_list_jobs(self) -> ListJobsReply:
+    def documents_list_jobs(self, *, page_size: int | None = None, page_token: str | None = None) -> ListJobsReply:
         """Lists recent jobs. Roles: billing, operator, auditor."""
-        return decode(ListJobsReply, self._call("GET", "/v1/jobs", {}, {}))
+        return decode(ListJobsReply, self._call("GET", "/v1/jobs", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_documents_list_jobs(self, *, page_size: int | None = None) -> Iterator[JobSummary]:
+        """Iterates over the `jobs` of all pages of `documents_list_jobs`."""
+        return paginate(lambda token: self.documents_list_jobs(page_size=page_size, page_token=token), "jobs")
 
     def documents_show_account(self, account: str | int) -> ShowAccountReply:
         """Retrieves an account and the hierarchies that it has belonged to. Roles: reader, billing, auditor."""
@@ -1923,15 +2020,23 @@ class Api:
         billing cycle, returns the inputs to that cycle's bills. Roles: reader, billing, auditor."""
         return decode(DocumentsReply, self._call("GET", "/v1/customers/{customer}/documents", {"customer": customer}, {"cycle": cycle, "as_billed": as_billed, "recent": recent}))
 
-    def documents_list_catalogues(self) -> ListCataloguesReply:
+    def documents_list_catalogues(self, *, page_size: int | None = None, page_token: str | None = None) -> ListCataloguesReply:
         """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
-        return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues", {}, {}))
+        return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues", {}, {"page_size": page_size, "page_token": page_token}))
 
-    def documents_list_catalogue_versions(self, name: str | int) -> ListCataloguesReply:
+    def iter_documents_list_catalogues(self, *, page_size: int | None = None) -> Iterator[CatalogueVersion]:
+        """Iterates over the `versions` of all pages of `documents_list_catalogues`."""
+        return paginate(lambda token: self.documents_list_catalogues(page_size=page_size, page_token=token), "versions")
+
+    def documents_list_catalogue_versions(self, name: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListCataloguesReply:
         """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
-        return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues/{name}/versions", {"name": name}, {}))
+        return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues/{name}/versions", {"name": name}, {"page_size": page_size, "page_token": page_token}))
 
     documents_list_catalogues_2 = documents_list_catalogue_versions
+
+    def iter_documents_list_catalogue_versions(self, name: str | int, *, page_size: int | None = None) -> Iterator[CatalogueVersion]:
+        """Iterates over the `versions` of all pages of `documents_list_catalogue_versions`."""
+        return paginate(lambda token: self.documents_list_catalogue_versions(name, page_size=page_size, page_token=token), "versions")
 
     def changes_check_text(self, document: dict | list | str) -> CheckReply:
         """Runs every check that applying JSON or YAML documents would run, and returns the same error. Nothing is
@@ -1966,6 +2071,10 @@ class Api:
         """Finds customers by ID, name, e-mail address or tax ID, ignoring case and accents. Roles: reader, billing,
         auditor."""
         return decode(ListAccountsReply, self._call("GET", "/v1/search/customers", {}, {"query": query, "page_size": page_size, "page_token": page_token}))
+
+    def iter_profiles_search(self, *, query: str | None = None, page_size: int | None = None) -> Iterator[Hierarchy]:
+        """Iterates over the `customers` of all pages of `profiles_search`."""
+        return paginate(lambda token: self.profiles_search(query=query, page_size=page_size, page_token=token), "customers")
 
     def cluster_status(self) -> StatusReply:
         """Returns the health of the cluster's nodes and shards. Roles: operator, auditor."""
@@ -2004,9 +2113,13 @@ class Api:
         """Creates an API token. The token's secret is returned only in this response. Roles: grant."""
         return decode(NewToken, self._call("POST", "/v1/tokens", {}, {}, {"name": name, "grant": grant, "lifetime": lifetime}))
 
-    def access_list_tokens(self) -> TokensReply:
+    def access_list_tokens(self, *, page_size: int | None = None, page_token: str | None = None) -> TokensReply:
         """Lists the tokens whose permissions do not exceed the caller's. Roles: grant."""
-        return decode(TokensReply, self._call("GET", "/v1/tokens", {}, {}))
+        return decode(TokensReply, self._call("GET", "/v1/tokens", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_access_list_tokens(self, *, page_size: int | None = None) -> Iterator[Token]:
+        """Iterates over the `tokens` of all pages of `access_list_tokens`."""
+        return paginate(lambda token: self.access_list_tokens(page_size=page_size, page_token=token), "tokens")
 
     def access_rotate_token(self, name: str | int, *, overlap: str | None = None) -> NewToken:
         """Creates a replacement token with the same name and permissions. The old token expires after the overlap
@@ -2031,15 +2144,23 @@ class Api:
         """Lists audit log entries, oldest first. Roles: auditor."""
         return decode(AuditReply, self._call("GET", "/v1/audit", {}, {"after": after, "page_size": page_size}))
 
-    def access_read_customer_audit(self, *, customer: str | None = None, since: datetime | None = None, page_token: str | None = None) -> CustomerAuditReply:
+    def access_read_customer_audit(self, *, customer: str | None = None, since: datetime | None = None, page_token: str | None = None, page_size: int | None = None) -> CustomerAuditReply:
         """Lists the audit records of sign-ups, subscription changes, grants and top-ups. They are kept with their
         customers, in one hash chain for each slot. Roles: auditor."""
-        return decode(CustomerAuditReply, self._call("GET", "/v1/audit/customers", {}, {"customer": customer, "since": since, "page_token": page_token}))
+        return decode(CustomerAuditReply, self._call("GET", "/v1/audit/customers", {}, {"customer": customer, "since": since, "page_token": page_token, "page_size": page_size}))
 
-    def payments_list_payers(self, customer: str | int) -> PayersReply:
+    def iter_access_read_customer_audit(self, *, customer: str | None = None, since: datetime | None = None, page_size: int | None = None) -> Iterator[str]:
+        """Iterates over the `lines` of all pages of `access_read_customer_audit`."""
+        return paginate(lambda token: self.access_read_customer_audit(customer=customer, since=since, page_size=page_size, page_token=token), "lines")
+
+    def payments_list_payers(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> PayersReply:
         """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
         and the dunning level. Roles: reader, billing, auditor, customer."""
-        return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers", {"customer": customer}, {}))
+        return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_payments_list_payers(self, customer: str | int, *, page_size: int | None = None) -> Iterator[Payer]:
+        """Iterates over the `payers` of all pages of `payments_list_payers`."""
+        return paginate(lambda token: self.payments_list_payers(customer, page_size=page_size, page_token=token), "payers")
 
     def payments_show_payer(self, customer: str | int, payer: str | int) -> PayersReply:
         """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
@@ -2105,20 +2226,32 @@ class Api:
         bank transfer. Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/openings/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"amount": amount, "currency": currency, "due": due}))
 
-    def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None, id: str | None = None) -> ListPaymentsReply:
+    def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None, id: str | None = None, page_size: int | None = None) -> ListPaymentsReply:
         """Lists the payments of all customers. A page can be empty even if more pages follow. Roles: reader, billing,
         auditor."""
-        return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token, "id": id}))
+        return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token, "id": id, "page_size": page_size}))
 
-    def payments_list_openings(self, *, page_token: str | None = None) -> ListOpeningsReply:
+    def iter_payments_list_payments(self, *, state: str | None = None, file: str | None = None, id: str | None = None, page_size: int | None = None) -> Iterator[Payment]:
+        """Iterates over the `payments` of all pages of `payments_list_payments`."""
+        return paginate(lambda token: self.payments_list_payments(state=state, file=file, id=id, page_size=page_size, page_token=token), "payments")
+
+    def payments_list_openings(self, *, page_token: str | None = None, page_size: int | None = None) -> ListOpeningsReply:
         """Lists the unpaid bills of all customers that were migrated from another system. A page can be empty even if
         more pages follow. Roles: reader, billing, auditor."""
-        return decode(ListOpeningsReply, self._call("GET", "/v1/openings", {}, {"page_token": page_token}))
+        return decode(ListOpeningsReply, self._call("GET", "/v1/openings", {}, {"page_token": page_token, "page_size": page_size}))
 
-    def payments_list_work(self, *, page_token: str | None = None) -> ListWorkReply:
+    def iter_payments_list_openings(self, *, page_size: int | None = None) -> Iterator[Opening]:
+        """Iterates over the `openings` of all pages of `payments_list_openings`."""
+        return paginate(lambda token: self.payments_list_openings(page_size=page_size, page_token=token), "openings")
+
+    def payments_list_work(self, *, page_token: str | None = None, page_size: int | None = None) -> ListWorkReply:
         """Lists the exception queue: the payment and webhook exceptions that need manual action. A page can be empty
         even if more pages follow. Roles: reader, billing, auditor."""
-        return decode(ListWorkReply, self._call("GET", "/v1/work", {}, {"page_token": page_token}))
+        return decode(ListWorkReply, self._call("GET", "/v1/work", {}, {"page_token": page_token, "page_size": page_size}))
+
+    def iter_payments_list_work(self, *, page_size: int | None = None) -> Iterator[Task]:
+        """Iterates over the `tasks` of all pages of `payments_list_work`."""
+        return paginate(lambda token: self.payments_list_work(page_size=page_size, page_token=token), "tasks")
 
     def payments_reconcile(self, *, bank_files: list[str] | None = None, resume: bool | None = None, despite: bool | None = None) -> ReconcileReply:
         """Recovers the payments that are missing after a restore or a recovery. Set `resume` to resume payments and
@@ -2140,15 +2273,23 @@ class Api:
         Roles: billing."""
         return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payments": payments, "file": file, "undo": undo}))
 
-    def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
+    def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None, page_size: int | None = None) -> ListEventsReply:
         """Lists a customer's events, ordered by event number. A page can be empty even if more pages follow. Roles:
         reader, billing, auditor."""
-        return decode(ListEventsReply, self._call("GET", "/v1/customers/{customer}/feed", {"customer": customer}, {"after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
+        return decode(ListEventsReply, self._call("GET", "/v1/customers/{customer}/feed", {"customer": customer}, {"after": after, "types": types, "from": from_, "until": until, "page_token": page_token, "page_size": page_size}))
 
-    def events_list_all_events(self, *, customer: str | None = None, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
+    def iter_events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_size: int | None = None) -> Iterator[Event]:
+        """Iterates over the `events` of all pages of `events_list_events`."""
+        return paginate(lambda token: self.events_list_events(customer, after=after, types=types, from_=from_, until=until, page_size=page_size, page_token=token), "events")
+
+    def events_list_all_events(self, *, customer: str | None = None, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None, page_size: int | None = None) -> ListEventsReply:
         """Lists the events of all customers and all bank events, grouped by slot. A page can be empty even if more
         pages follow. Roles: reader, billing, auditor."""
-        return decode(ListEventsReply, self._call("GET", "/v1/feed", {}, {"customer": customer, "after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
+        return decode(ListEventsReply, self._call("GET", "/v1/feed", {}, {"customer": customer, "after": after, "types": types, "from": from_, "until": until, "page_token": page_token, "page_size": page_size}))
+
+    def iter_events_list_all_events(self, *, customer: str | None = None, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_size: int | None = None) -> Iterator[Event]:
+        """Iterates over the `events` of all pages of `events_list_all_events`."""
+        return paginate(lambda token: self.events_list_all_events(customer=customer, after=after, types=types, from_=from_, until=until, page_size=page_size, page_token=token), "events")
 
     def events_put_endpoint(self, name: str | int, *, url: str | None = None, types: list[str] | None = None, customer: str | None = None, round: int | None = None, off: bool | None = None) -> Endpoint:
         """Creates or updates a webhook endpoint. A new endpoint receives events from the time of its creation. The
@@ -2164,9 +2305,13 @@ class Api:
         slot. Roles: billing."""
         return decode(Endpoint, self._call("POST", "/v1/endpoints/{name}/replay", {"name": name}, {}, {"from": from_}))
 
-    def events_list_endpoints(self) -> EndpointsReply:
+    def events_list_endpoints(self, *, page_size: int | None = None, page_token: str | None = None) -> EndpointsReply:
         """Lists all webhook endpoints, without their signing secrets. Roles: reader, billing, auditor."""
-        return decode(EndpointsReply, self._call("GET", "/v1/endpoints", {}, {}))
+        return decode(EndpointsReply, self._call("GET", "/v1/endpoints", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_events_list_endpoints(self, *, page_size: int | None = None) -> Iterator[Endpoint]:
+        """Iterates over the `endpoints` of all pages of `events_list_endpoints`."""
+        return paginate(lambda token: self.events_list_endpoints(page_size=page_size, page_token=token), "endpoints")
 
     def events_put_watch(self, customer: str | int, name: str | int, *, kind: str | None = None, meter: str | None = None, amount: Decimal | None = None) -> WatchesReply:
         """Creates or replaces an alert rule on a customer's usage. Alerts appear in the event feed. An alert rule never
@@ -2177,9 +2322,13 @@ class Api:
         """Deletes an alert rule. Roles: billing."""
         return decode(WatchesReply, self._call("DELETE", "/v1/customers/{customer}/watches/{name}", {"customer": customer, "name": name}, {}))
 
-    def events_list_watches(self, customer: str | int) -> WatchesReply:
+    def events_list_watches(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> WatchesReply:
         """Lists a customer's alert rules. Roles: reader, billing, auditor."""
-        return decode(WatchesReply, self._call("GET", "/v1/customers/{customer}/watches", {"customer": customer}, {}))
+        return decode(WatchesReply, self._call("GET", "/v1/customers/{customer}/watches", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_events_list_watches(self, customer: str | int, *, page_size: int | None = None) -> Iterator[UsageWatch]:
+        """Iterates over the `watches` of all pages of `events_list_watches`."""
+        return paginate(lambda token: self.events_list_watches(customer, page_size=page_size, page_token=token), "watches")
 
     def receivables_ageing(self, *, top: int | None = None) -> AgeingReport:
         """Sums up the open invoices of all payers by how long they are overdue. Only invoices in the receivables ledger
@@ -2189,6 +2338,10 @@ class Api:
     def receivables_list_open_invoices(self, *, state: str | None = None, min_days_overdue: int | None = None, currency: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListOpenInvoicesReply:
         """Lists the open invoices of all payers, earliest due date first. Roles: reader, billing, auditor."""
         return decode(ListOpenInvoicesReply, self._call("GET", "/v1/receivables/invoices", {}, {"state": state, "min_days_overdue": min_days_overdue, "currency": currency, "page_size": page_size, "page_token": page_token}))
+
+    def iter_receivables_list_open_invoices(self, *, state: str | None = None, min_days_overdue: int | None = None, currency: str | None = None, page_size: int | None = None) -> Iterator[OpenInvoice]:
+        """Iterates over the `invoices` of all pages of `receivables_list_open_invoices`."""
+        return paginate(lambda token: self.receivables_list_open_invoices(state=state, min_days_overdue=min_days_overdue, currency=currency, page_size=page_size, page_token=token), "invoices")
 
     def receivables_revenue(self, *, from_: str | None = None, until: str | None = None) -> RevenueReport:
         """Returns the billed revenue of each month by service, and the monthly recurring revenue. Roles: reader,
@@ -2217,10 +2370,14 @@ class Api:
         billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/mandates/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"iban": iban, "holder": holder, "mandate": mandate, "signed": signed, "street": street, "postcode": postcode, "town": town, "country": country}))
 
-    def collection_list_failed_mail(self, *, page_token: str | None = None) -> ListFailedMailReply:
+    def collection_list_failed_mail(self, *, page_token: str | None = None, page_size: int | None = None) -> ListFailedMailReply:
         """Lists the emails that could not be sent. A page can be empty even if more pages follow. Roles: reader,
         billing, auditor."""
-        return decode(ListFailedMailReply, self._call("GET", "/v1/mail/failures", {}, {"page_token": page_token}))
+        return decode(ListFailedMailReply, self._call("GET", "/v1/mail/failures", {}, {"page_token": page_token, "page_size": page_size}))
+
+    def iter_collection_list_failed_mail(self, *, page_size: int | None = None) -> Iterator[FailedMail]:
+        """Iterates over the `failures` of all pages of `collection_list_failed_mail`."""
+        return paginate(lambda token: self.collection_list_failed_mail(page_size=page_size, page_token=token), "failures")
 
     def collection_retry_mail(self, event: str | int) -> MailReply:
         """Sends the email for an event again, to the customer's current address. The email does not have to have
@@ -2231,16 +2388,43 @@ class Api:
         """Removes an email from the list of failures without sending it. Idempotent. Roles: billing."""
         return decode(MailReply, self._call("DELETE", "/v1/mail/failures/{event}", {"event": event}, {}))
 
-    def sellers_list_sales(self, customer: str | int, *, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListSalesReply:
+    def sellers_list_sales(self, customer: str | int, *, from_: str | None = None, until: str | None = None, page_token: str | None = None, page_size: int | None = None) -> ListSalesReply:
         """Lists a seller's sales that were billed or changed in a date range. A page can be empty even if more pages
         follow. Roles: reader, billing, auditor, customer."""
-        return decode(ListSalesReply, self._call("GET", "/v1/customers/{customer}/sales", {"customer": customer}, {"from": from_, "until": until, "page_token": page_token}))
+        return decode(ListSalesReply, self._call("GET", "/v1/customers/{customer}/sales", {"customer": customer}, {"from": from_, "until": until, "page_token": page_token, "page_size": page_size}))
 
-    def sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None) -> ListAgreementsReply:
+    def iter_sellers_list_sales(self, customer: str | int, *, from_: str | None = None, until: str | None = None, page_size: int | None = None) -> Iterator[Sale]:
+        """Iterates over the `sales` of all pages of `sellers_list_sales`."""
+        return paginate(lambda token: self.sellers_list_sales(customer, from_=from_, until=until, page_size=page_size, page_token=token), "sales")
+
+    def sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None, page_size: int | None = None, page_token: str | None = None) -> ListAgreementsReply:
         """Lists the services of sellers that a buyer has agreed to be charged for. Roles: reader, billing, auditor."""
-        return decode(ListAgreementsReply, self._call("GET", "/v1/customers/{customer}/agreements", {"customer": customer}, {"at": at}))
+        return decode(ListAgreementsReply, self._call("GET", "/v1/customers/{customer}/agreements", {"customer": customer}, {"at": at, "page_size": page_size, "page_token": page_token}))
+
+    def iter_sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None, page_size: int | None = None) -> Iterator[Agreement]:
+        """Iterates over the `agreements` of all pages of `sellers_list_agreements`."""
+        return paginate(lambda token: self.sellers_list_agreements(customer, at=at, page_size=page_size, page_token=token), "agreements")
 
     def authorizations_totals(self, customer: str | int, *, cycle: str | None = None) -> CycleTotalsReply:
         """Returns the totals and balances of an open billing cycle, without bill lines and without holds. For a
         customer with many accounts this is much faster than an estimate. Roles: reader, billing, auditor, customer."""
         return decode(CycleTotalsReply, self._call("GET", "/v1/customers/{customer}/totals", {"customer": customer}, {"cycle": cycle}))
+
+    def plans_list(self, *, catalogue: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListPlansReply:
+        """Lists the plans of all catalogues, each in the version that a new subscriber gets today. A plan that has not
+        started yet is listed in its first version. Roles: reader, billing, auditor."""
+        return decode(ListPlansReply, self._call("GET", "/v1/plans", {}, {"catalogue": catalogue, "page_size": page_size, "page_token": page_token}))
+
+    def iter_plans_list(self, *, catalogue: str | None = None, page_size: int | None = None) -> Iterator[PlanSummary]:
+        """Iterates over the `plans` of all pages of `plans_list`."""
+        return paginate(lambda token: self.plans_list(catalogue=catalogue, page_size=page_size, page_token=token), "plans")
+
+    def test_clock_show(self) -> TestClockReply:
+        """Returns the time of the test clock. Roles: producer, reader, billing, operator, auditor."""
+        return decode(TestClockReply, self._call("GET", "/v1/test-clock", {}, {}))
+
+    def test_clock_advance(self, *, to: str | None = None) -> TestClockReply:
+        """Moves the test clock forward, one day at a time. Returns when the renewals, closes, payment attempts,
+        reminders and webhooks that fell due are done. If that takes longer than 20 seconds, the state is `running`:
+        repeat the call. Roles: billing, operator."""
+        return decode(TestClockReply, self._call("POST", "/v1/test-clock", {}, {}, {"to": to}))

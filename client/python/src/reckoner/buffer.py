@@ -179,6 +179,8 @@ class Buffer:
             if "counts" in answer and not is_retried(status):
                 for verdict in answer["events"]:
                     self._tell(batch, verdict)
+                for usage in answer.get("unpriced", []):
+                    warn_rarely(f"this usage was counted but has no price; add a SKU for it: {json.dumps(usage)}")
                 return True
 
             self.failure = f"{answer.get('reason', status)}: {answer.get('detail', 'some records must be resent')}"

@@ -7,14 +7,14 @@ import json
 import os
 import threading
 import uuid
-from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime, timezone
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
-from ._api import Api, Hierarchy
+from ._api import Api, Event, Hierarchy, PlanSummary
 from .authorization import Authorization, Connection, PendingAuthorization, authorize
 from .buffer import Buffer, log, warn_rarely
 from .customer import Customer, Day, Number, day_of, decimal_of, lines_of, profile_of
@@ -40,7 +40,8 @@ class Reckoner:
 
     `url` defaults to RECKONER_URL or RECKONER_ENDPOINT, and `token` to RECKONER_TOKEN. The variables that `reckoner env`
     sets work too. Record ids must be unique within `producer`. API calls are retried for `patience` seconds. Usage
-    records are retried until the cluster accepts or rejects them.
+    records are retried until the cluster accepts or rejects them. With `test_clock`, or RECKONER_TEST_CLOCK=1, usage
+    gets its default time from the node's test clock.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Reckoner:
         buffer: int = 100_000,
         when_full: str = "wait",
         patience: float = 30,
+        test_clock: bool = False,
     ):
         url = url or os.environ.get("RECKONER_URL") or os.environ.get("RECKONER_ENDPOINT") or "http://127.0.0.1:7400"
         token = token or os.environ.get("RECKONER_TOKEN") or os.environ.get("RECKONER_AUTH", "").rpartition(" ")[2]
@@ -64,6 +66,7 @@ class Reckoner:
         urls = [own.strip() for own in url.split(",")] if isinstance(url, str) else url
         self._transport = Transport(urls, token.strip(), os.environ.get("RECKONER_CA"))
         self._producer, self._patience = producer, patience
+        self._has_test_clock = test_clock or os.environ.get("RECKONER_TEST_CLOCK", "").lower() in ("1", "true")
         self._settings = (on_refused, Path(spool).absolute() if spool else None, buffer, when_full == "wait")
         self._lock, self._buffer = threading.Lock(), None
         self.api = Api(self._call)
@@ -72,7 +75,7 @@ class Reckoner:
 
     def record(
         self,
-        meter: str,
+        meter: str | Mapping[str, Number],
         account: str,
         quantity: int | Decimal | str | uuid.UUID | None = None,
         *,
@@ -84,9 +87,18 @@ class Reckoner:
         """Queue a usage record and return its id.
 
         `data` takes operation, region, end, amount, corrects and the meter's attributes. Pass an attribute as a keyword,
-        as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`.
+        as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`. `meter` can also map several meters to
+        their quantities, as in `{"input": 900, "output": 200}`.
         """
-        return self._queue(self._event(meter, account, quantity, id, time, data), on_refused)
+        if not isinstance(meter, Mapping):
+            return self._queue(self._event(meter, account, quantity, id, time, data), on_refused)
+        if quantity is not None or not meter:
+            raise TypeError("a mapping needs at least one meter, and has its own quantities; remove `quantity`")
+        name, first = next(iter(meter.items()))
+        event = self._event(name, account, first, id, time, data)
+        if len(meter) > 1:
+            event["data"]["quantity"] = {spell(name): quantity_of(quantity) for name, quantity in meter.items()}
+        return self._queue(event, on_refused)
 
     def authorize(
         self,
@@ -113,7 +125,7 @@ class Reckoner:
         if isinstance(meter, Mapping) and quantity is not None:
             raise TypeError("a mapping of meters has its own quantities; remove `quantity`")
         usage = meter if isinstance(meter, Mapping) else {meter: quantity}
-        id, time = uuid.uuid4().hex if id is None else id, time or datetime.now(timezone.utc)
+        id, time = uuid.uuid4().hex if id is None else id, time or self.now()
         events = [
             self._event(name, account, most, f"{id}/{spell(name)}" if len(usage) > 1 else id, time, data)
             for name, most in usage.items()
@@ -128,7 +140,7 @@ class Reckoner:
             "source": self._producer,
             "type": spell(meter),
             "subject": spell(account),
-            "time": instant(time or datetime.now(timezone.utc)),
+            "time": instant(time or self.now()),
             "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else quantity_of(quantity)}),
         }
 
@@ -154,6 +166,40 @@ class Reckoner:
             buffer.close()
             self._buffer = None
             _running.discard(self)
+
+    def now(self) -> datetime:
+        """Return the time that usage gets by default. With a test clock, this asks the node."""
+        return self.api.test_clock_show().now if self._has_test_clock else datetime.now(timezone.utc)
+
+    def advance_clock(self, to: date | str | None = None, *, days: float = 0) -> datetime:
+        """Flush, then move a test node's clock `to` a day or time, or by `days`, and return its new time.
+
+        The call returns when the renewals, closes, payments and webhooks that fell due are done. Without arguments, it
+        only waits for the work that is due now.
+        """
+        if to is not None and days:
+            raise TypeError("pass either `to` or `days`")
+        now, self._has_test_clock = self.api.test_clock_show().now, True
+        self.flush(self._patience)
+        to = now + timedelta(days=days) if to is None else to
+        target = instant(to) if isinstance(to, datetime) else day_of(to)
+        while (reply := self.api.test_clock_advance(to=target)).state == "running":
+            if reply.now.date() == now.date():
+                raise Unavailable(202, "OUTCOME_UNKNOWN", f"work that is due on {now.date()} does not finish. {reply.waiting_for}")
+            now = reply.now
+        return reply.now
+
+    def customers(self) -> Iterator[Hierarchy]:
+        """Iterate over all customers."""
+        return self.api.iter_documents_list_accounts()
+
+    def plans(self, catalogue: str | None = None) -> Iterator[PlanSummary]:
+        """Iterate over the plans that a customer can subscribe to."""
+        return self.api.iter_plans_list(catalogue=catalogue)
+
+    def events(self, *types: str, customer: str | None = None) -> Iterator[Event]:
+        """Iterate over the event feed, or only over types such as "payment.*"."""
+        return self.api.iter_events_list_all_events(types=list(types) or None, customer=customer)
 
     def customer(self, customer: str) -> "Customer":
         """Return a handle for a customer, without calling the cluster."""
@@ -297,6 +343,13 @@ class _InThreads:
             answer = await asyncio.to_thread(member, *arguments, **named)
             return _InThreads(answer) if isinstance(answer, Customer) else answer
 
+        async def iterate(*arguments, **named):
+            items, end = member(*arguments, **named), object()
+            while (item := await asyncio.to_thread(next, items, end)) is not end:
+                yield item
+
+        if name.startswith("iter_") or name in ("customers", "plans", "events"):
+            return iterate
         return call if callable(member) else member
 
 

@@ -15,6 +15,7 @@ from ._api import (
     Bill,
     BillDetail,
     BillSummary,
+    Checkout,
     CustomerProfile,
     EndCustomerReply,
     GrantReply,
@@ -257,6 +258,15 @@ class Customer:
     def stop_auto_top_up(self, *, prepayment: str | None = None) -> GrantReply:
         """Stop automatic top-ups. The balance remains."""
         return self._api.amendments_stop_auto_top_up(self.id, prepayment=prepayment)
+
+    def set_low_balance_alert(self, below: Number) -> None:
+        """Raise the event "signal.raised" whenever the credits and prepayments that are left fall below an amount."""
+        self._api.events_put_watch(self.id, "low-balance", kind="low_balance", amount=decimal_of(below))
+
+    def checkout(self, return_url: str, *, pay: bool = False) -> Checkout:
+        """Return the payment provider's page on which the customer saves a card and, with `pay`, pays its open bills."""
+        purpose = "pay" if pay else "save"
+        return self._api.collection_create_checkout(self.id, self.id, purpose=purpose, return_url=return_url)
 
     def add_account(
         self, id: str, *, payer: str | None = None, group: str | None = None, from_: datetime | None = None

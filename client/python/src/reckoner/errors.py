@@ -6,6 +6,9 @@ from dataclasses import dataclass
 class ReckonerError(Exception):
     """The cluster rejected the call; a retry will not help. `reason` is a stable code, such as CYCLE_RUNNING."""
 
+    # Identifies the request in the node's log and traces, if a node answered.
+    request_id: str | None = None
+
     def __init__(self, status: int, reason: str, detail: str, invalid: list | None = None):
         super().__init__(status, reason, detail, invalid)
         self.status, self.reason, self.detail, self.invalid = status, reason, detail, invalid or []

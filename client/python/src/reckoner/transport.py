@@ -98,7 +98,9 @@ class Transport:
             wait = pause(tries, retry_after)
             if not is_retried(status) or time.monotonic() + wait > deadline:
                 kind = Unavailable if is_retried(status) else ReckonerError
-                raise kind(status, data.get("reason", ""), data.get("detail", ""), data.get("invalid"))
+                error = kind(status, data.get("reason", ""), data.get("detail", ""), data.get("invalid"))
+                error.request_id = data.get("request_id")
+                raise error
             time.sleep(wait)
 
     def _pool(self, url):

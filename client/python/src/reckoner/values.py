@@ -93,3 +93,13 @@ def decode(kind, value):
 
 
 _hints = functools.cache(typing.get_type_hints)
+
+
+def paginate(read_page, items: str):
+    """Yield the items of each page. Only an empty token ends a list, since a page can be empty before the last."""
+    token = None
+    while True:
+        page = read_page(token)
+        yield from getattr(page, items)
+        if not (token := page.next_page_token):
+            return

@@ -177,6 +177,8 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::receivables::service(reports::receivables::ReceivablesService(context.clone())),
         rpc::sellers::service(super::receivables::sellers::SellersService(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),
+        rpc::plans::service(super::customers::plans::PlansService(context.clone())),
+        rpc::test_clock::service(super::admin::test_clock::TestClockService(context.clone())),
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),
     ];

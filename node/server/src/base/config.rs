@@ -84,6 +84,8 @@ pub struct Config {
     pub payment_provider: Option<String>,
     /// File with the key that it gets as a bearer token.
     pub payment_provider_key_file: Option<PathBuf>,
+    /// Whether that provider has the two calls for hosted pages, as the sandbox does.
+    pub payment_provider_pages: bool,
     /// File with a Stripe secret key, which makes Stripe the payment provider.
     pub stripe_key_file: Option<PathBuf>,
     /// Another address for Stripe's API, for tests.
@@ -130,6 +132,8 @@ pub struct Config {
     pub check_interval_ms: u64,
     /// A graceful stop ends after this, whatever is left, milliseconds.
     pub stop_timeout_ms: u64,
+    /// Makes this a test node, whose clock a call can advance. The clock starts `now`, or at a day or a time.
+    pub test_clock: Option<String>,
 }
 
 impl Default for Config {
@@ -157,6 +161,7 @@ impl Default for Config {
             console_colour: "#2456d6".to_owned(),
             payment_provider: None,
             payment_provider_key_file: None,
+            payment_provider_pages: false,
             stripe_key_file: None,
             stripe_url: None,
             stripe_poll_seconds: 300,
@@ -179,6 +184,7 @@ impl Default for Config {
             cycle_interval_ms: 1_000,
             check_interval_ms: 600_000,
             stop_timeout_ms: 10_000,
+            test_clock: None,
         }
     }
 }
@@ -192,6 +198,7 @@ pub struct Flags {
     pub shards: Option<u32>,
     pub secret_file: Option<PathBuf>,
     pub join: Vec<String>,
+    pub test_clock: Option<String>,
 }
 
 /// A setting that cannot be: one line that names what to change.
@@ -255,6 +262,7 @@ impl Config {
         config.advertise = flags.advertise.or(config.advertise);
         config.shards = flags.shards.or(config.shards);
         config.secret_file = flags.secret_file.or(config.secret_file);
+        config.test_clock = flags.test_clock.or(config.test_clock);
         if !flags.join.is_empty() {
             config.join = flags.join;
         }
@@ -275,6 +283,7 @@ impl Config {
             ("shards", flags.shards.is_some()),
             ("secret_file", flags.secret_file.is_some()),
             ("join", !flags.join.is_empty()),
+            ("test_clock", flags.test_clock.is_some()),
         ];
         let values = serde_json::to_value(&config).map_err(|error| bad("--config", error.to_string()))?;
         let settings = values.as_object().into_iter().flatten().map(|(name, value)| {

@@ -53,7 +53,8 @@ fn with_moved_modules(filter: Targets) -> Targets {
 
 /// The span of one call, within the caller's trace if it names one.
 pub fn span_of(call: &str, headers: &http::HeaderMap) -> Span {
-    let span = tracing::info_span!(target: TRACES, "call", otel.name = call, otel.kind = "server");
+    let request_id = tracing::field::Empty;
+    let span = tracing::info_span!(target: TRACES, "call", otel.name = call, otel.kind = "server", request_id);
     if let Some(parent) =
         headers.get("traceparent").and_then(|value| value.to_str().ok()).filter(|_| !span.is_disabled())
     {

@@ -22,5 +22,7 @@ pub mod net;
 #[doc(hidden)]
 pub mod process;
 pub mod refused_records;
+#[doc(hidden)]
+pub mod test_clock;
 pub mod tls;
 pub mod workers;

@@ -51,6 +51,12 @@ impl Call {
         option(&self.method.options(), "conditional").is_some()
     }
 
+    /// Whether the HTTP API can store its reply under an idempotency key.
+    pub(crate) fn stores_replies(&self) -> bool {
+        let is_change = self.rule.as_ref().is_some_and(|rule| rule.audited) || self.name == "Usage.OpenProducer";
+        is_change && !self.method.is_server_streaming() && self.routes.iter().any(|route| route.verb == "POST")
+    }
+
     /// Whether some path of this call names the field: then it is no parameter of the others.
     pub fn has_in_path(&self, field: &FieldDescriptor) -> bool {
         self.routes.iter().any(|route| route.names().any(|name| name == field.name()))

@@ -6,4 +6,5 @@ pub mod fields;
 pub mod json_in;
 pub mod json_out;
 pub(crate) mod json_writer;
+pub(crate) mod lists;
 pub mod openapi;

@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use super::calls::{CALLS, Call, Route, comment};
 use super::fields::{self, Field, Shape};
 use super::json_in::{has_json_body, members_of};
+use super::lists;
 
 /// The whole file.
 pub static TEXT: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", document()));
@@ -50,6 +51,16 @@ fn operation(call: &Call, route: &Route, index: usize, schemas: &mut Schemas) ->
         "responses": responses(call, schemas),
     });
 
+    if let Some(items) = lists::items_of(route) {
+        operation["x-list"] = items.into();
+        // `responses` has added the schema, in which a call with tokens already has this field.
+        let token = &mut schemas[method.output().name()]["properties"]["next_page_token"];
+        if token.is_null() {
+            let description = "The token for the next page, if the request had `page_size`. Empty on the last page.";
+            *token = json!({ "type": "string", "description": description });
+        }
+    }
+
     let text = json!({ "schema": { "type": "string" } });
     if let Some(body) = input.iter().find(|field| field.has(Form::Body)) {
         let content = match method.name() {
@@ -79,11 +90,21 @@ fn parameters(call: &Call, route: &Route, schemas: &mut Schemas) -> Vec<Value> {
             json!({ "name": field.name, "in": location, "required": required, "schema": schema })
         })
         .collect();
+    let paging = [
+        ("page_size", "integer", "The maximum number of items to return, up to 10,000."),
+        ("page_token", "string", "The `next_page_token` from the previous response."),
+    ];
+    for (name, kind, description) in paging {
+        if lists::items_of(route).is_some() && input.iter().all(|field| field.name != name) {
+            let schema = json!({ "type": kind, "description": description });
+            parameters.push(json!({ "name": name, "in": "query", "required": false, "schema": schema }));
+        }
+    }
 
     let has_table = fields::of(&call.method.output()).iter().any(|field| field.has(Form::Table));
     let shared = [
         ("AtLeast", input.iter().any(|field| field.shape == Shape::Freshness)),
-        ("IdempotencyKey", input.iter().any(|field| field.has(Form::Key))),
+        ("IdempotencyKey", call.stores_replies() || input.iter().any(|field| field.has(Form::Key))),
         ("Prefer", input.iter().any(|field| field.has(Form::Wait))),
         ("IfMatch", call.is_conditional()),
         ("Format", has_table),

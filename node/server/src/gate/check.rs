@@ -203,8 +203,8 @@ impl Gate {
             }
             (Proof::Secret, None) => (CallerKind::Secret, self.of_secret.clone()),
             (Proof::None, None) => {
-                let next = "send the header 'authorization: Bearer TOKEN'; \
-                     get a token with 'reckoner env' or 'reckoner token create'";
+                let next = "send the header 'authorization: Bearer TOKEN'; an administrator can create a token \
+                     in the console, or with 'reckoner token create'";
                 return Err(ApiError::unauthenticated(format!("the request has no token; {next}")));
             }
         };

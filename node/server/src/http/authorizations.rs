@@ -7,9 +7,11 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use prost::Message as _;
+use reckoner_intake::event_parts;
 use reckoner_intake::events::Events;
 use reckoner_sdk::batch::buffer::RecordBuffer;
 use reckoner_sdk::proto::AuthorizeRequest;
+use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::problem::Problem;
 use super::{body, cloud_events};
@@ -35,7 +37,8 @@ pub async fn authorize(
     let (request, is_strict) = options(parts)?;
     let text = body::read(parts, body, BYTES_MAX).await?;
     let has_events = !text.trim().is_empty() || parts.headers.contains_key("ce-specversion");
-    let mut events = Events::new(if has_events { cloud_events::read(parts, &text)? } else { Vec::new() }, is_strict);
+    let events = if has_events { cloud_events::read(parts, &text)? } else { Vec::new() };
+    let mut events = Events::new(event_parts::split(events, BATCH_RECORDS_MAX).0, is_strict);
     let reply =
         authorization::authorize(context, caller, &request, (&mut events, RecordBuffer::default(), text.len())).await?;
     let (json, _) = json_writer::write(&CALL.method.output(), &reply.encode_to_vec()).expect("it is the call's reply");

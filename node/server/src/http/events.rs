@@ -5,9 +5,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::response::Response;
+use reckoner_intake::event_parts;
 use reckoner_intake::events::Events;
 use reckoner_intake::records::Records as _;
 use reckoner_sdk::batch::buffer::RecordBuffer;
+use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::problem::Problem;
 use super::verdicts::{BYTES_MAX, Options};
@@ -20,11 +22,18 @@ use crate::routing::context::Context;
 pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: Body) -> Result<Response, Problem> {
     let options = Options::of(parts, "strict")?;
     let text = body::read(parts, body, BYTES_MAX).await?;
-    let events = cloud_events::read(parts, &text)?;
+    let (events, origins) = event_parts::split(cloud_events::read(parts, &text)?, BATCH_RECORDS_MAX);
     usage::admit(caller, events.len())?;
 
     let buffer = RecordBuffer::with_capacity(events.len());
     let mut events = Events::new(events, options.is_strict);
-    let result = usage::count(context, caller, &mut events, buffer, text.len()).await?;
-    Ok(options.respond_with(parts, &|at| (events.label(at).1, events.ignored(at)), result))
+    let mut result = usage::count(context, caller, &mut events, buffer, text.len()).await?;
+    if origins.is_empty() {
+        return Ok(options.respond_with(parts, &|at| (events.label(at).1, events.ignored(at)), result));
+    }
+    let records;
+    (records, result.verdicts) =
+        event_parts::merge_verdicts(&origins, &result.verdicts).into_iter().unzip::<_, _, Vec<_>, _>();
+    let label = |record: usize| (&events.label(record).1[..origins[record].id_bytes], events.ignored(record));
+    Ok(options.respond_with(parts, &|at| label(records[at]), result))
 }

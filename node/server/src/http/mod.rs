@@ -2,6 +2,7 @@
 //! service; only usage and streams of changes have code of their own. [`router::answer`] is the place to begin.
 
 mod accept;
+mod advice;
 mod authorizations;
 mod aws_marketplace;
 mod body;
@@ -10,6 +11,8 @@ mod cloud_events;
 pub mod console;
 mod events;
 mod forward;
+mod idempotency;
+mod paging;
 pub mod problem;
 pub mod router;
 mod row_options;

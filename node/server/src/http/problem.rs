@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use super::advice;
 use crate::base::error::ApiError;
 use crate::contract::json_in::{Fault, Faults};
 
@@ -21,6 +22,7 @@ pub struct Problem {
     pub detail: String,
     invalid: Vec<Fault>,
     retry_after: Duration,
+    request_id: Option<Box<str>>,
 }
 
 impl Problem {
@@ -31,7 +33,12 @@ impl Problem {
             detail: detail.into(),
             invalid: Vec::new(),
             retry_after: Duration::ZERO,
+            request_id: None,
         }
+    }
+
+    pub(super) fn of_request(self, id: &str) -> Problem {
+        Problem { request_id: Some(id.into()), ..self }
     }
 
     pub fn unknown_path(method: &str, path: &str) -> Problem {
@@ -71,8 +78,11 @@ impl Problem {
             "title": format!("{first}{}", rest.to_lowercase()),
             "status": self.status.as_u16(),
             "reason": self.reason,
-            "detail": self.detail,
+            "detail": advice::for_http(&self.detail),
         });
+        if let Some(id) = &self.request_id {
+            body["request_id"] = json!(id);
+        }
         if !self.invalid.is_empty() {
             body["invalid"] = json!(self.invalid);
         }

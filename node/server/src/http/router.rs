@@ -1,5 +1,6 @@
 //! From method and path to what answers them, and through the gate.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use axum::Router;
@@ -65,25 +66,33 @@ pub struct Door {
     gate: Arc<Gate>,
     /// Room for topics of streams.
     watches: Arc<Semaphore>,
+    requests: Arc<AtomicU64>,
 }
 
 /// Everything under `/v1`.
 pub fn routes(gate: Arc<Gate>) -> Router {
-    let door = Door { gate, watches: Arc::new(Semaphore::new(changes::WATCHES_MAX)) };
+    let door = Door { gate, watches: Arc::new(Semaphore::new(changes::WATCHES_MAX)), requests: Arc::default() };
     Router::new().route("/v1/{*path}", any(answer)).with_state(door)
 }
 
 /// Answers one request.
 pub async fn answer(State(door): State<Door>, request: Request) -> Response {
+    let id = format!("req_{:08x}{:010x}", door.gate.context.run as u32, door.requests.fetch_add(1, Ordering::Relaxed));
+    let mut response = dispatch(&door, request, &id).await;
+    response.headers_mut().insert("request-id", id.try_into().expect("it has only letters and digits"));
+    response
+}
+
+async fn dispatch(door: &Door, request: Request, id: &str) -> Response {
     let (parts, body) = request.into_parts();
     let Some((_, handler)) = handlers_of(parts.uri.path()).find(|(verb, _)| parts.method == *verb) else {
         let verbs: Vec<&str> = handlers_of(parts.uri.path()).map(|(verb, _)| verb).collect();
         if verbs.is_empty() {
-            return Problem::unknown_path(parts.method.as_str(), parts.uri.path()).into_response();
+            return Problem::unknown_path(parts.method.as_str(), parts.uri.path()).of_request(id).into_response();
         }
         let problem =
             Problem::method_not_allowed(format!("this path supports only {}; nothing was stored", verbs.join(" or ")));
-        return ([(header::ALLOW, verbs.join(", "))], problem).into_response();
+        return ([(header::ALLOW, verbs.join(", "))], problem.of_request(id)).into_response();
     };
     let public = |kind, text: String| body::respond(&parts, StatusCode::OK, kind, text.into(), &[]);
     let handler = by_type(handler, &parts);
@@ -100,6 +109,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
     };
 
     let (gate, begun, span) = (&door.gate, Instant::now(), logging::span_of(name, &parts.headers));
+    span.record("request_id", id);
     let is_aws = matches!(handler, Handler::AwsMarketplace);
     let caller = match (parts.extensions.get::<Peer>(), call) {
         (None, _) => Err(ApiError::unauthenticated("the connection has no peer information")),
@@ -110,10 +120,13 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         (Some(peer), None) => gate.identify(peer, &parts.headers, name).await,
     };
     let answer = match &caller {
-        Ok(caller) => carry_out(&door, caller, handler, &parts, body).instrument(span).await,
+        Ok(caller) => carry_out(door, caller, handler, &parts, body).instrument(span).await,
         Err(error) => Err(error.clone().into()),
     };
-    gate.count(name, caller.as_ref().ok(), answer.as_ref().map_or_else(|problem| &*problem.reason, |_| "ok"), begun);
+    let result = answer.as_ref().map_or_else(|problem| &*problem.reason, |_| "ok");
+    gate.count(name, caller.as_ref().ok(), result, begun);
+    tracing::debug!(request_id = id, call = name, result, elapsed = ?begun.elapsed(), "answered a request");
+    let answer = answer.map_err(|problem| problem.of_request(id));
     answer.unwrap_or_else(if is_aws { aws_marketplace::error_response } else { Problem::into_response })
 }
 
@@ -137,7 +150,7 @@ fn carry_out<'r>(
     }
 }
 
-/// A bill is printed for whoever asks for it as a file.
+/// A request for a bill as a file prints it, and one customer as JSON is a sign-up.
 fn by_type(handler: Handler, parts: &Parts) -> Handler {
     let wants_file = || bill_format(body::header_of(&parts.headers, "accept")).is_some();
     match handler {
@@ -145,6 +158,11 @@ fn by_type(handler: Handler, parts: &Parts) -> Handler {
             if call.name == "Bills.Show" && wants_file() && route.names().any(|own| own == "number") =>
         {
             Handler::Contract(Call::named("Bills.Print"), route)
+        }
+        Handler::Contract(call, route)
+            if call.name == "Documents.SignUp" && body::media_type(parts, &[JSON]).is_ok() =>
+        {
+            Handler::Contract(Call::named("Profiles.Create"), route)
         }
         other => other,
     }

@@ -24,6 +24,8 @@ use tonic::codegen::BoxStream;
 use super::accept::bill_format;
 use super::body::{self, CSV, JSON, JSON_LINES, header_of};
 use super::forward;
+use super::idempotency::{self, KeyedRequest};
+use super::paging::Page;
 use super::problem::Problem;
 use crate::apply::upgrade::check_if_match_supported;
 use crate::contract::calls::{CALLS, Call, Route};
@@ -57,7 +59,14 @@ pub async fn answer(
     body: Body,
 ) -> Result<Response, Problem> {
     let context = &gate.context;
-    let (mut request, wants_csv) = request_of(context, call, route, parts, body).await?;
+    let (mut request, form) = request_of(context, call, route, parts, body).await?;
+    let keyed =
+        KeyedRequest::of(context, caller, (call, &request), header_of(&parts.headers, idempotency::HEADER)).await?;
+    if let Some(keyed) = &keyed
+        && let Some(reply) = Box::pin(keyed.stored_reply(context)).await?
+    {
+        return Ok(([(idempotency::REPLAYED_HEADER, "true")], response_of(parts, call, reply, form)?).into_response());
+    }
     let caller = &mut caller.with_if_match(&parts.headers)?;
     caller.has_generated_key = generate_key(call, &mut request);
     check_if_match_supported(context, caller.if_match()).await?;
@@ -77,7 +86,19 @@ pub async fn answer(
     }
     let answer = forward::unary_encoded(context, caller, call, &request).await.map_err(Problem::from);
     gate.leave_call(caller, entry, result_of(&answer)).await;
-    Ok(response_of(parts, call, answer?, wants_csv)?)
+    let answer = answer?;
+    let response = response_of(parts, call, answer.clone(), form)?;
+    if let Some(keyed) = keyed.filter(|_| matches!(response.status(), StatusCode::OK | StatusCode::CREATED)) {
+        Box::pin(keyed.store(context, &answer)).await;
+    }
+    Ok(response)
+}
+
+/// How the caller wants the reply.
+enum ReplyForm {
+    Json,
+    Csv,
+    Page(Page),
 }
 
 /// One server-sent event.
@@ -115,14 +136,13 @@ fn result_of<T>(result: &Result<T, Problem>) -> &str {
     result.as_ref().map_or_else(|problem| problem.reason.as_str(), |_| "ok")
 }
 
-/// The request, and whether CSV is asked for.
 async fn request_of(
     context: &Context,
     call: &Call,
     route: &Route,
     parts: &Parts,
     body: Body,
-) -> Result<(DynamicMessage, bool), Problem> {
+) -> Result<(DynamicMessage, ReplyForm), Problem> {
     let (mut request, mut faults) = (DynamicMessage::new(call.method.input()), Faults::default());
     let all = fields::of(&call.method.input());
     for (name, value) in route.values(parts.uri.path()).unwrap_or_default() {
@@ -144,6 +164,8 @@ async fn request_of(
             faults.add("format", "expected json or csv");
         }
     }
+    let page = if wants_csv { None } else { Page::take((call, route), &mut parameters, &mut faults) };
+    let form = if wants_csv { ReplyForm::Csv } else { page.map_or(ReplyForm::Json, ReplyForm::Page) };
     set_parameters(&mut request, if has_json_body { &[] } else { members }, &parameters, &mut faults);
 
     if let Some(whole) = all.iter().find(|field| field.has(Form::Body)) {
@@ -175,7 +197,7 @@ async fn request_of(
     if parts.headers.contains_key(header::IF_MATCH) && !call.is_conditional() {
         faults.add("if-match", "this call does not support conditional requests; omit this header");
     }
-    Problem::check(faults).map(|()| (request, wants_csv))
+    Problem::check(faults).map(|()| (request, form))
 }
 
 fn set_parameters(request: &mut DynamicMessage, allowed: &[&Field], given: &[(String, String)], faults: &mut Faults) {
@@ -210,18 +232,8 @@ fn set_from_headers(
     parts: &Parts,
     faults: &mut Faults,
 ) {
-    let key = if field.has(Form::Key) { header_of(&parts.headers, "idempotency-key") } else { "" };
-    if !key.is_empty() {
-        if request.has_field(&field.descriptor) && request.get_field(&field.descriptor).as_str() != Some(key) {
-            faults.add(
-                "idempotency-key",
-                format!(
-                    "the idempotency key header and the field `{}` have the same purpose but different values; set \
-                     only one of the two",
-                    field.name
-                ),
-            );
-        }
+    let key = if field.has(Form::Key) { header_of(&parts.headers, idempotency::HEADER) } else { "" };
+    if !key.is_empty() && !request.has_field(&field.descriptor) {
         request.set_field(&field.descriptor, Value::String(key.to_owned()));
     }
 
@@ -267,15 +279,20 @@ struct Outcome {
 }
 
 /// The status is the worst that the answer says.
-fn response_of(parts: &Parts, call: &Call, answer: Bytes, wants_csv: bool) -> Result<Response, Status> {
-    if wants_csv {
+fn response_of(parts: &Parts, call: &Call, answer: Bytes, form: ReplyForm) -> Result<Response, Status> {
+    if let ReplyForm::Csv = form {
         let answer = forward::decode(call, answer)?;
         let (csv, positions) = (json_out::csv(&answer).unwrap_or_default(), json_out::positions(&answer));
         return Ok(body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions));
     }
     let message = call.method.output();
-    let (text, positions) =
+    let (mut text, positions) =
         json_writer::write(&message, &answer).ok_or_else(|| Status::internal("the response cannot be read"))?;
+    if let ReplyForm::Page(page) = form {
+        let mut reply = serde_json::from_slice(&text).map_err(|error| Status::internal(error.to_string()))?;
+        page.cut(&mut reply);
+        text = format!("{}\n", Json::Object(reply)).into();
+    }
     let has_outcome = parts.method != "GET" || message.get_field_by_name("etag").is_some();
     let outcome: Outcome = has_outcome.then(|| serde_json::from_slice(&text).ok()).flatten().unwrap_or_default();
     let status = match outcome.state.as_str().or(outcome.verdict.as_str()) {

@@ -1,6 +1,7 @@
 //! The answer to usage: a verdict for each record, and the worst of them as the status. Whoever looks at nothing but
 //! the status loses nothing.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
@@ -11,6 +12,7 @@ use reckoner_sdk::proto::Position;
 use reckoner_shard::machine::command::Verdict;
 use serde::Serialize;
 
+use super::advice;
 use super::body::{self, JSON};
 use super::problem::Problem;
 use super::row_options::{self, RowOptions};
@@ -58,7 +60,7 @@ struct Entry<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    detail: Option<&'a str>,
+    detail: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     ignored: &'a [String],
 }
@@ -110,7 +112,8 @@ impl Options {
             let (id, ignored) = label(index);
             let refusal = if let Verdict::Refused(refusal) = verdict { Some(refusal) } else { None };
             if refusal.is_some() || !ignored.is_empty() || !self.only_problems {
-                let (reason, detail) = refusal.map(|refusal| (refusal.reason.code(), refusal.detail.as_str())).unzip();
+                let (reason, detail) =
+                    refusal.map(|refusal| (refusal.reason.code(), advice::for_http(&refusal.detail))).unzip();
                 answer.events.push(Entry { index, id, verdict: verdict.word(), reason, detail, ignored });
             }
         }

@@ -7,5 +7,6 @@ pub mod pacer;
 pub mod provider;
 pub mod sandbox;
 pub mod sandbox_book;
+mod sandbox_page;
 pub mod stripe;
 pub mod webhook;

@@ -57,7 +57,7 @@ pub struct Order {
     #[serde(skip)]
     pub source_provider_id: Option<String>,
     /// The payer has made it on the provider's hosted page, so the ledger first hears of it from the provider.
-    #[serde(skip)]
+    #[serde(rename = "hosted", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_hosted: bool,
 }
 
@@ -199,6 +199,27 @@ pub struct CheckoutRequest {
     pub payment: Option<(Order, String)>,
 }
 
+/// The body of an adapter's `POST /checkouts`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct AdapterCheckout {
+    pub customer: String,
+    pub payer: String,
+    pub name: String,
+    pub email: String,
+    pub currency: String,
+    pub return_url: String,
+    pub expires_at: i64,
+    pub order: Option<Order>,
+    pub description: String,
+}
+
+/// The response to it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct AdapterPage {
+    pub id: String,
+    pub url: String,
+}
+
 /// A provider's own pages, which keep card numbers away from Reckoner.
 pub trait HostedPages: Send + Sync {
     /// Returns the page's id and URL.
@@ -256,12 +277,55 @@ pub struct HttpProvider {
     base_url: String,
     authorization: Option<HeaderValue>,
     pacer: Pacer,
+    has_hosted_pages: bool,
 }
 
 impl HttpProvider {
     pub fn new(base_url: &str, bearer: Option<String>) -> Result<HttpProvider, String> {
         let (base_url, authorization) = (checked_url(base_url)?, bearer.as_deref().map(bearer_header).transpose()?);
-        Ok(HttpProvider { base_url, authorization, pacer: Pacer::new(None) })
+        Ok(HttpProvider { base_url, authorization, pacer: Pacer::new(None), has_hosted_pages: false })
+    }
+
+    /// Says whether the adapter also has `POST /checkouts` and `GET /checkouts/{id}`.
+    pub(crate) fn with_hosted_pages(self, has_hosted_pages: bool) -> HttpProvider {
+        HttpProvider { has_hosted_pages, ..self }
+    }
+
+    /// Reads entries of the transaction log with numbers above `after`.
+    async fn read_entries(&self, path: &str, after: u64) -> Result<BookPage, String> {
+        let request = Request::get(format!("{}{path}", self.base_url));
+        let entries: Vec<serde_json::Value> = json_of(&self.call(request, Bytes::new()).await?)?;
+        let mut page = BookPage::default();
+        for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
+            // A cursor that follows numbers out of order would skip entries.
+            let number = entry["number"].as_u64().filter(|number| *number > page.last.unwrap_or(after));
+            let number = number.ok_or_else(|| {
+                format!(
+                    "the payment provider's records after number {after} are out of order; \
+                    each record in its transaction log must have a higher `number` than the previous one"
+                )
+            })?;
+            page.last = Some(number);
+            match serde_json::from_value(entry) {
+                Ok(entry) => self.add_entry(&mut page, entry),
+                Err(error) => page
+                    .unreadable
+                    .push(format!("entry {number} of the provider's transaction log: {:.200}", error.to_string())),
+            }
+        }
+        Ok(page)
+    }
+
+    /// An order that was received on a hosted page also saves its card. With the amount 0, it does nothing else.
+    fn add_entry(&self, page: &mut BookPage, mut entry: BookEntry) {
+        entry.order.is_hosted &= self.has_hosted_pages;
+        let Order { customer, payer, instrument: name, token, amount, is_hosted, .. } = entry.order.clone();
+        if is_hosted && entry.answer.outcome == Outcome::Received {
+            page.cards.push(SavedCard { customer, payer, name, token });
+        }
+        if !is_hosted || amount != "0" {
+            page.entries.push(entry);
+        }
     }
 
     async fn call(&self, mut request: http::request::Builder, body: Bytes) -> Result<Response<Bytes>, String> {
@@ -368,28 +432,33 @@ impl Provider for HttpProvider {
     }
 
     fn book(&self, after: u64) -> BoxFuture<'_, Result<BookPage, String>> {
+        Box::pin(async move { self.read_entries(&format!("/book?after={after}"), after).await })
+    }
+
+    fn hosted_pages(&self) -> Option<&dyn HostedPages> {
+        self.has_hosted_pages.then_some(self)
+    }
+}
+
+impl HostedPages for HttpProvider {
+    fn create_checkout<'a>(&'a self, request: &'a CheckoutRequest) -> BoxFuture<'a, Result<(String, String), String>> {
         Box::pin(async move {
-            let request = Request::get(format!("{}/book?after={after}", self.base_url));
-            let entries: Vec<serde_json::Value> = json_of(&self.call(request, Bytes::new()).await?)?;
-            let mut page = BookPage::default();
-            for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
-                // A cursor that follows numbers out of order would skip entries.
-                let number = entry["number"].as_u64().filter(|number| *number > page.last.unwrap_or(after));
-                let number = number.ok_or_else(|| {
-                    format!(
-                        "the payment provider's records after number {after} are out of order; \
-                        each record in its transaction log must have a higher `number` than the previous one"
-                    )
-                })?;
-                page.last = Some(number);
-                match serde_json::from_value(entry) {
-                    Ok(entry) => page.entries.push(entry),
-                    Err(error) => page
-                        .unreadable
-                        .push(format!("entry {number} of the provider's transaction log: {:.200}", error.to_string())),
-                }
-            }
-            Ok(page)
+            let CheckoutRequest { customer, payer, name, email, currency, return_url, expires_at, payment, .. } =
+                request.clone();
+            let (order, description) = payment.map(|(order, text)| (Some(order), text)).unwrap_or_default();
+            let body =
+                AdapterCheckout { customer, payer, name, email, currency, return_url, expires_at, order, description };
+            let body = serde_json::to_vec(&body).expect("a checkout has only texts and numbers");
+            let head = Request::post(format!("{}/checkouts", self.base_url)).header(CONTENT_TYPE, "application/json");
+            let AdapterPage { id, url } = json_of(&self.call(head, body.into()).await?)?;
+            Ok((id, url))
+        })
+    }
+
+    fn read_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<BookPage, String>> {
+        Box::pin(async move {
+            check_id(id)?;
+            self.read_entries(&format!("/checkouts/{id}"), 0).await
         })
     }
 }

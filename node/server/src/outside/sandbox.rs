@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -23,9 +23,10 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
-use super::provider::{Answer, Order, check_id};
+use super::provider::{AdapterCheckout, AdapterPage, Answer, Order, check_id};
 use super::sandbox_book::{Book, BookFile};
 pub use super::sandbox_book::{Faults, SandboxPayment};
+use super::sandbox_page::{self, Checkouts};
 
 /// An order over a payer's 10,000 open items fits into this.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
@@ -36,11 +37,16 @@ const PAGE_BYTES: usize = 4 << 20;
 /// A process that is out of files does not spin on its listener.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// The start of the path of a hosted page.
+const PAGES: &str = "/pay/";
+
 const HELP: &str = r#"This is Reckoner's sandbox, a payment provider that moves no real money.
 
 POST /payments              create a payment from an order
 POST /payments/ID/void      return the payment's outcome, or cancel it permanently if it has not been made
 GET  /book?after=N          list up to 1,000 payment notifications after number N
+POST /checkouts             create a hosted page, on which a tester saves a card or pays
+GET  /checkouts/ID          list the notification of that page, once it is completed
 
 GET  /payments              list all payments, each with order, sends, paid and outcome
 POST /payments/ID/events    add a notification, such as {"outcome": "returned", "class": "soft", "fee": "3.00"};
@@ -89,7 +95,7 @@ pub async fn start(arguments: SandboxArguments, now: Arc<dyn Fn() -> i64 + Send 
     let listener = TcpListener::bind(listen).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
 
-    let state = Arc::new(SandboxState { book: Mutex::new(book), file, now });
+    let state = Arc::new(SandboxState { book: Mutex::new(book), file, now, address, checkouts: Mutex::default() });
     Ok(Sandbox { address, server: tokio::spawn(serve(state.clone(), listener)), state })
 }
 
@@ -131,6 +137,8 @@ struct SandboxState {
     book: Mutex<Book>,
     file: BookFile,
     now: Arc<dyn Fn() -> i64 + Send + Sync>,
+    address: SocketAddr,
+    checkouts: Mutex<Checkouts>,
 }
 
 impl SandboxState {
@@ -180,19 +188,44 @@ impl SandboxState {
     }
 
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
-        let (status, kind, body) = if request.uri().path() == "/" {
-            (StatusCode::OK, "text/plain", HELP.into())
-        } else {
-            match self.route(request).await {
-                Ok(json) => (StatusCode::OK, "application/json", json),
-                Err((status, sentence)) => (status, "text/plain", format!("{sentence}\n").into()),
-            }
+        let response = match request.uri().path() {
+            "/" => Ok(response_of(StatusCode::OK, "text/plain", HELP.into())),
+            path if path.starts_with(PAGES) => self.hosted_page(request).await,
+            _ => self.route(request).await.map(|json| response_of(StatusCode::OK, "application/json", json)),
         };
+        response.unwrap_or_else(|(status, sentence)| response_of(status, "text/plain", format!("{sentence}\n").into()))
+    }
 
-        let mut response = Response::new(Full::from(body));
-        *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-        response
+    /// Shows the page of a checkout, or takes the test card that its form has sent.
+    async fn hosted_page(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, (StatusCode, String)> {
+        let (head, body) = request.into_parts();
+        let id = &head.uri.path()[PAGES.len()..];
+        let checkout = self.checkouts.lock().get(id, (self.now)()).cloned();
+        let checkout =
+            checkout.ok_or((StatusCode::NOT_FOUND, "this checkout has expired; start another".to_owned()))?;
+        let page = |status, is_declined| {
+            Ok(response_of(status, "text/html; charset=utf-8", sandbox_page::html(&checkout, is_declined).into()))
+        };
+        if head.method != "POST" {
+            return page(StatusCode::OK, false);
+        }
+
+        let form = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(malformed)?.to_bytes();
+        let token = form_urlencoded::parse(&form).find(|(name, _)| name == "token");
+        let order = token.and_then(|(_, token)| sandbox_page::order_of(id, &checkout, &token));
+        let order = order.ok_or_else(|| malformed("`token` must be tok_visa, tok_no_funds or tok_stolen"))?;
+        let (location, mut is_received) = (HeaderValue::try_from(&checkout.return_url).map_err(malformed)?, false);
+        let check_out = |book: &mut Book, now| {
+            is_received = book.check_out(order, now);
+            Ok(Vec::new())
+        };
+        self.durably(check_out).await?;
+        if !is_received {
+            return page(StatusCode::PAYMENT_REQUIRED, true);
+        }
+        let mut response = response_of(StatusCode::SEE_OTHER, "text/plain", Vec::new());
+        response.headers_mut().insert(LOCATION, location);
+        Ok(response)
     }
 
     async fn route(&self, request: Request<Incoming>) -> Reply {
@@ -218,6 +251,16 @@ impl SandboxState {
                 let after = after.map_or(Ok(0), str::parse).map_err(malformed)?;
                 self.with_faults(|book, _| page(book, after)).await
             }
+            ("POST", ["checkouts"]) => {
+                let checkout: AdapterCheckout = parse(&body)?;
+                checkout.order.iter().try_for_each(|order| check_id(&order.id)).map_err(malformed)?;
+                if !["http://", "https://"].iter().any(|scheme| checkout.return_url.starts_with(scheme)) {
+                    return Err(malformed("`return_url` must be an http or https URL"));
+                }
+                let id = self.checkouts.lock().create(checkout, (self.now)());
+                json(&AdapterPage { url: format!("http://{}{PAGES}{id}", self.address), id })
+            }
+            ("GET", ["checkouts", id]) => self.durably(|book, _| json(&book.first_notice(id).as_slice())).await,
             ("GET", ["payments"]) => self.durably(|book, _| json(&book.payments())).await,
             ("POST", ["payments", id, "events"]) => {
                 let answer: Answer = parse(&body)?;
@@ -251,6 +294,13 @@ async fn serve(state: Arc<SandboxState>, listener: TcpListener) {
             drop(http1::Builder::new().auto_date_header(false).serve_connection(TokioIo::new(stream), service).await);
         });
     }
+}
+
+fn response_of(status: StatusCode, content_type: &'static str, body: Vec<u8>) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::from(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
 }
 
 fn page(book: &Book, after: u64) -> Reply {

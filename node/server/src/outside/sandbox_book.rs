@@ -183,6 +183,23 @@ impl Book {
         answer
     }
 
+    /// Makes the order of a hosted page, once. Returns false if the card is declined, which leaves no trace.
+    pub fn check_out(&mut self, order: Order, now: i64) -> bool {
+        if self.payments.contains_key(&order.id) {
+            return true;
+        }
+        let is_received = order.amount == "0" || self.decide(&order, now).outcome == Outcome::Received;
+        if is_received {
+            self.announce(order, Answer::of(Outcome::Received), now, NoticeCause::Send);
+        }
+        is_received
+    }
+
+    /// The first notice of an order, if it has arrived.
+    pub fn first_notice(&self, id: &str) -> Option<&BookEntry> {
+        self.entry(*self.payments.get(id)?.notices.first()?)
+    }
+
     pub fn void(&mut self, id: &str) -> Answer {
         let numbers = self.payments.get(id).map_or(&[][..], |payment| &payment.notices);
         let answers = || numbers.iter().filter_map(|number| Some(&self.entry(*number)?.answer));
@@ -337,8 +354,9 @@ impl Book {
             paid_back: 0,
         });
         payment.notices.push(entry.number);
-        payment.summary.paid += u64::from(outcome == Outcome::Received);
-        self.paid += u64::from(outcome == Outcome::Received);
+        let is_paid = outcome == Outcome::Received && order.amount != "0";
+        payment.summary.paid += u64::from(is_paid);
+        self.paid += u64::from(is_paid);
         if *cause == NoticeCause::Send {
             payment.summary.sends += 1;
             payment.key = (entry.at, entry.answer.clone());

@@ -10,6 +10,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::task::Offload;
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::machine::plain_fold::PlainWriters;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -19,7 +20,7 @@ use super::check_results::AllChecks;
 use super::cluster_time::ClusterTime;
 use super::rebuild_queue::RebuildQueue;
 use crate::base::admission::Admission;
-use crate::base::clock::Clock;
+use crate::base::clock::{Clock, SystemClock};
 use crate::base::config::{Config, Member};
 use crate::base::counts::Counts;
 use crate::base::disk::Disks;
@@ -27,6 +28,7 @@ use crate::base::draws::Draws;
 use crate::base::fatal_error::FatalError;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::refused_records::RefusalHistory;
+use crate::base::test_clock::TestClock;
 use crate::base::workers::{EntryTurns, FoldTurns};
 use crate::outside::https::Outbound;
 use crate::outside::mail::smtp::Mailer;
@@ -78,6 +80,8 @@ pub struct Resources {
     /// Whether there is room on the disks of this node and of others.
     pub disks: Disks,
     pub clock: Arc<dyn Clock>,
+    /// The same clock, if this is a test node.
+    pub(crate) test_clock: Option<Arc<TestClock>>,
     /// The clocks of other nodes.
     pub cluster_time: ClusterTime,
     pub workers: Arc<dyn Workers>,
@@ -130,6 +134,12 @@ pub struct Resources {
 }
 
 impl Resources {
+    /// The real time, given the cluster's. They differ only on a test node, whose tokens and webhook signatures must
+    /// agree with the clocks of its callers.
+    pub(crate) fn real_time(&self, now: Timestamp) -> Timestamp {
+        if self.test_clock.is_some() { SystemClock.now() } else { now }
+    }
+
     /// The node's workers, for the client library.
     pub fn offload(&self) -> Offload {
         let workers = self.workers.clone();

@@ -25,6 +25,7 @@ use crate::base::datadir::{DataDir, DataDirError};
 use crate::base::fatal_error::FatalError;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::net::Listener;
+use crate::base::test_clock::TestClock;
 use crate::base::workers::ThreadWorkers;
 use crate::peers::channel::connector;
 use crate::store::bills::{BillStore, DiskBills};
@@ -52,6 +53,9 @@ pub struct Environment {
     /// A small read of each store that may hang or fail, by its name as in "the store of bills".
     pub small_reads: Vec<(&'static str, SmallRead)>,
     pub clock: Arc<dyn Clock>,
+    /// The same clock, if this is a test node.
+    #[doc(hidden)]
+    pub test_clock: Option<Arc<TestClock>>,
     /// Never in service: this node stamps by its own clock, whatever those of the others say.
     pub trusts_own_clock: bool,
     #[doc(hidden)]
@@ -132,6 +136,7 @@ impl Environment {
             bills: Arc::new(DiskBills::open(&open("bills"), disk.clone()).map_err(failed("bills"))?),
             blobs: Arc::new(SledBlobs::open(&open("blobs"), disk).map_err(failed("blobs"))?),
             clock: Arc::new(SystemClock),
+            test_clock: None,
             trusts_own_clock: false,
             injected_bug: None,
             machine: MACHINE_VERSION,

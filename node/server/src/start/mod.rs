@@ -2,3 +2,4 @@
 
 pub mod environment;
 pub mod joining;
+pub(crate) mod test_node;

@@ -7,6 +7,7 @@ use reckoner_sdk::trust::audit::link;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use super::access_rows::{AccessTables, AddToken, Change, TokenRow};
+use super::stored_replies::StoredReplies;
 
 /// Tokens at once: every node holds them all, and a change copies their index.
 pub const TOKENS_MAX: usize = 10_000;
@@ -29,6 +30,7 @@ pub struct AccessState {
     pages: VecDeque<Arc<Vec<Arc<str>>>>,
     entries: u64,
     backup_ns: Option<i64>,
+    replies: StoredReplies,
 }
 
 impl AccessState {
@@ -36,7 +38,8 @@ impl AccessState {
         let tokens = tables.tokens.into_iter().map(|row| (row.token.id.clone(), Arc::new(row)));
         let page = |lines: &[String]| Arc::new(lines.iter().map(|line| line.as_str().into()).collect());
         let pages = tables.audit.chunks(PAGE_LINES).map(page).collect();
-        AccessState { tokens: Arc::new(tokens.collect()), pages, entries: tables.entries, backup_ns: tables.backup_ns }
+        let (tokens, replies) = (Arc::new(tokens.collect()), StoredReplies::of_rows(&tables.replies));
+        AccessState { tokens, pages, entries: tables.entries, backup_ns: tables.backup_ns, replies }
     }
 
     /// The tables, with the lines of the audit log after that number.
@@ -46,7 +49,17 @@ impl AccessState {
             audit: self.audit(after).1.map(str::to_owned).collect(),
             entries: self.entries,
             backup_ns: self.backup_ns,
+            replies: Vec::new(),
         }
+    }
+
+    /// Everything, with the stored replies.
+    pub(super) fn snapshot(&self) -> AccessTables {
+        AccessTables { replies: self.replies.rows().cloned().collect(), ..self.tables(0) }
+    }
+
+    pub(crate) fn replies(&self) -> &StoredReplies {
+        &self.replies
     }
 
     pub fn token(&self, id: &str) -> Option<&Arc<TokenRow>> {
@@ -83,6 +96,7 @@ impl AccessState {
             Change::Revoke(revoked) => Arc::make_mut(&mut self.tokens).retain(|id, _| !revoked.ids.contains(id)),
             Change::Audit(members) => self.append(&members),
             Change::Backup(at) => self.backup_ns = Some(at),
+            Change::StoreReply(row) => self.replies.add(row),
         }
         Ok(())
     }

@@ -15,6 +15,22 @@ pub struct TokenRow {
 
 impl Eq for TokenRow {}
 
+/// The reply to a request that had an idempotency key.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct ReplyRow {
+    /// A hash of the caller and the key.
+    #[prost(fixed64, tag = "1")]
+    pub key_high: u64,
+    #[prost(fixed64, tag = "2")]
+    pub key_low: u64,
+    #[prost(int64, tag = "3")]
+    pub at_ns: i64,
+    /// A nonce and the encrypted reply.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub sealed: Bytes,
+}
+
 /// Tokens and audit log in a snapshot or a backup.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AccessTables {
@@ -30,12 +46,15 @@ pub struct AccessTables {
     /// When the latest backup was completed.
     #[prost(int64, optional, tag = "4")]
     pub backup_ns: Option<i64>,
+    /// Oldest first. A backup has none, since it may lack the changes that they confirm.
+    #[prost(message, repeated, tag = "5")]
+    pub replies: Vec<ReplyRow>,
 }
 
 /// A change of these tables.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AccessChange {
-    #[prost(oneof = "Change", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Change", tags = "1, 2, 3, 4, 5")]
     pub change: Option<Change>,
 }
 
@@ -53,6 +72,9 @@ pub enum Change {
     /// A backup was completed at this instant.
     #[prost(int64, tag = "4")]
     Backup(i64),
+    /// Since machine version 3.
+    #[prost(message, tag = "5")]
+    StoreReply(ReplyRow),
 }
 
 /// Adds a token, and forgets those that had ended when it was made.

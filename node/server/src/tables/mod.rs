@@ -12,5 +12,6 @@ pub mod numbering;
 pub mod plan;
 mod reservations;
 pub mod state;
+pub(crate) mod stored_replies;
 pub mod survival;
 pub mod waits;

@@ -61,7 +61,7 @@ impl MetaState {
     /// All tables; equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         let (commerce, numbering) = (self.commerce.encode().into(), self.numbering.encode().into());
-        Tables { access: Some(self.access.tables(0)), commerce, numbering, ..self.with_jobs() }.encode_to_vec()
+        Tables { access: Some(self.access.snapshot()), commerce, numbering, ..self.with_jobs() }.encode_to_vec()
     }
 
     fn with_jobs(&self) -> Tables {

@@ -148,8 +148,7 @@ impl Cluster for ClusterService {
         let no_demo = || {
             ApiError::from(Refusal::new(
                 Reason::NotFound,
-                "nodes can be stopped and started through the API only in a demo cluster; start a demo cluster with \
-                 'reckoner demo --stay'",
+                "nodes can be stopped and started through the API only in the demo cluster",
             ))
         };
         self.0.demo_node.get().ok_or_else(no_demo)?.1.send_replace(request.get_ref().runs);

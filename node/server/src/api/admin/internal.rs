@@ -228,6 +228,9 @@ impl Internal for InternalService {
             );
             return Err(ApiError::invalid(message).into());
         }
+        if self.0.test_clock.is_some() {
+            return Err(ApiError::invalid("this node has a test clock and runs alone; join another cluster").into());
+        }
         let written = self.0.host.formats().written();
         if format < written {
             let message = format!(

@@ -11,3 +11,4 @@ pub mod metrics;
 pub mod nodes;
 mod shards;
 pub(super) mod survey;
+pub(super) mod test_clock;

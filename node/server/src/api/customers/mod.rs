@@ -14,6 +14,7 @@ mod jobs;
 pub(super) mod migration;
 mod new_account;
 pub(super) mod offboarding;
+pub(super) mod plans;
 pub(super) mod profiles;
 mod retained_data;
 mod sign_up;

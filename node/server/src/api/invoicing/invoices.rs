@@ -4,20 +4,27 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::invoices::Invoices;
 use reckoner_sdk::proto::{
-    CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListUnpricedReply, ListUnpricedRequest,
-    RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle, VoidRequest,
+    CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListInvoicesReply, ListInvoicesRequest,
+    ListUnpricedReply, ListUnpricedRequest, RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle,
+    VoidRequest,
 };
 use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
 
 use super::bills::deadline_of;
-use super::{close, one_off, unpriced, void};
+use super::{close, invoice_list, one_off, unpriced, void};
+use crate::gate::caller;
 use crate::routing::context::Context;
 
 /// The service of changes to issued invoices.
 pub struct InvoicesService(pub Arc<Context>);
 
 impl Invoices for InvoicesService {
+    async fn list(&self, request: Request<ListInvoicesRequest>) -> Result<Response<ListInvoicesReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(invoice_list::list(&self.0, &caller, request).await?))
+    }
+
     async fn refund_line(&self, request: Request<RefundLineRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
         let RefundLineRequest { customer, number, line, amount, reason, reference } = request.into_inner();

@@ -6,6 +6,7 @@ pub mod bills;
 pub(super) mod close;
 mod credited_usage;
 mod explain;
+mod invoice_list;
 pub(super) mod invoices;
 pub mod issued;
 pub(super) mod numbers;

@@ -81,7 +81,11 @@ pub async fn complete(context: &Arc<Context>, request: CompleteCheckoutRequest) 
 }
 
 fn hosted_pages(context: &Context) -> Result<&dyn HostedPages, ApiError> {
-    let missing = || ApiError::invalid("the payment provider has no hosted page; set `stripe_key_file` on every node");
+    let missing = || {
+        ApiError::invalid(
+            "the payment provider has no hosted page; set `stripe_key_file` or `payment_provider_pages` on every node",
+        )
+    };
     context.provider.as_ref().and_then(|own| own.hosted_pages()).ok_or_else(missing)
 }
 

@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use super::agreement::{Agreement, PlainOutcome};
 use super::numbering::BillBatch;
 use super::{thresholds, top_ups};
+use crate::base::test_clock::TimedLoop;
 use crate::drive::admin::versions::Versions;
 use crate::drive::moves::levels;
 use crate::drive::reconciler::{Reconcile, Wake};
@@ -114,7 +115,13 @@ impl Reconcile for CycleClock {
 
     async fn look(&mut self) -> Duration {
         let interval = Duration::from_millis(self.context.config.cycle_interval_ms);
-        match self.take_steps().await {
+        let round = self.context.test_clock.as_ref().map(|clock| (clock.round(), self.has_tasks()));
+        let result = self.take_steps().await;
+        if let Some((clock, (round, had_tasks))) = self.context.test_clock.as_ref().zip(round) {
+            let is_idle = matches!(result, Ok(LookResult::Nothing)) && self.shard.leads();
+            clock.report(round, (self.shard.id(), TimedLoop::Billing), is_idle && !had_tasks && !self.has_tasks());
+        }
+        match result {
             Ok(LookResult::Nothing) => interval,
             Ok(LookResult::Waiting) => FOLD_INTERVAL.min(interval),
             Ok(LookResult::Done) => Duration::ZERO,
@@ -146,6 +153,12 @@ enum LookResult {
 }
 
 impl CycleClock {
+    /// Whether work that an earlier check started is unfinished.
+    fn has_tasks(&self) -> bool {
+        let mut tasks = [&self.thresholds, &self.levels, &self.recalls].into_iter().flatten();
+        tasks.any(|task| !task.is_finished()) || self.shard.waiting_bills().load().tasks > 0
+    }
+
     async fn take_steps(&mut self) -> Result<LookResult, Error> {
         if !self.shard.has_begun() && self.shard.view(Some(Slot(0))).await?.view.identity.is_some() {
             self.shard.note_begun();

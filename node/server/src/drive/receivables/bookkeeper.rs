@@ -32,6 +32,7 @@ use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks;
 use super::webhooks::FailureStreak;
 use crate::apply::upgrade::cluster_supports;
+use crate::base::test_clock::TimedLoop;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::replica::payment_recall;
 use crate::replica::shard::Shard;
@@ -171,7 +172,14 @@ impl Reconcile for Bookkeeper {
         let led: Vec<Shard> = context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun()).collect();
         self.shards.retain(|id, _| led.iter().any(|shard| shard.id() == *id));
         led.iter().for_each(|shard| _ = self.shards.entry(shard.id()).or_default());
-        let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| work.look(context, shard));
+        let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| async move {
+            let round = context.test_clock.as_ref().map(|clock| (clock.round(), work.has_jobs()));
+            let has_work = work.look(context, shard).await;
+            if let Some((clock, (round, had_jobs))) = context.test_clock.as_ref().zip(round) {
+                let is_idle = has_work == Some(false) && !had_jobs && !work.has_jobs();
+                clock.report(round, (shard.id(), TimedLoop::Collection), is_idle);
+            }
+        });
         join_all(looks).await;
         self.pause = (4 * begun.elapsed()).clamp(LOOK_PAUSES.0, LOOK_PAUSES.1);
         interval
@@ -179,9 +187,15 @@ impl Reconcile for Bookkeeper {
 }
 
 impl ShardWork {
-    /// Starts what is due. Nothing starts while clocks are in doubt.
-    async fn look(&mut self, context: &Arc<Context>, shard: &Shard) {
-        let Some(time) = shard.reading().filter(|time| time.is_trusted) else { return };
+    /// Whether a job is running, other than those that follow limits and add up revenue all the time.
+    fn has_jobs(&self) -> bool {
+        let jobs = [&self.looks, &self.restores, &self.recalls, &self.totals.0, &self.budgets.0].into_iter();
+        !jobs.chain(self.errands.iter().map(|(job, _)| job)).chain(self.lanes.values()).all(Job::is_idle)
+    }
+
+    /// Starts the work that is due, and returns whether there was any. Nothing starts while clocks are in doubt.
+    async fn look(&mut self, context: &Arc<Context>, shard: &Shard) -> Option<bool> {
+        let time = shard.reading().filter(|time| time.is_trusted)?;
         let (state, now) = (context.meta.state(), time.now);
         let commerce = state.commerce();
 
@@ -219,10 +233,11 @@ impl ShardWork {
             totals: self.totals.0.is_idle().then_some(with_rejected),
         };
         self.first = self.first.wrapping_add(61);
-        let Ok(mut due) = shard.inspect(move |state| state.books_due(now, &question)).await else { return };
+        let mut due = shard.inspect(move |state| state.books_due(now, &question)).await.ok()?;
 
         due.looks.retain(|slot| self.broken.lock().get(slot).is_none_or(|since| since.elapsed() > BROKEN_PAUSE));
         due.looks.truncate(LOOKS_MAX);
+        let has_work = !(due.looks.is_empty() && due.errands.is_empty() && due.lanes.is_empty());
         if !due.looks.is_empty() && self.looks.is_idle() {
             self.looks.start(
                 context,
@@ -278,6 +293,7 @@ impl ShardWork {
             *last = Some(now);
             job.start(context, "adding up revenue", revenue::store_totals(context.clone(), shard.clone()));
         }
+        Some(has_work)
     }
 
     fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot]) {
@@ -291,7 +307,9 @@ impl ShardWork {
             );
         }
 
-        let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(context.config.cycle_interval_ms));
+        // A test node checks budgets and balances without a pause, so that advancing its clock delivers their alerts.
+        let turn = if context.test_clock.is_some() { 0 } else { context.config.cycle_interval_ms };
+        let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(turn));
         let slots = if job.is_idle() { memory.lock().due(watched, turn) } else { Vec::new() };
         if !slots.is_empty() {
             let look = watcher::look_at_money(context.clone(), shard.clone(), memory.clone(), slots);

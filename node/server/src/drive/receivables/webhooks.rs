@@ -129,7 +129,8 @@ async fn send(context: &Context, endpoint: &EndpointRow, id: &str, now: Timestam
     let former = endpoint.former.filter(|(_, left)| now.0.saturating_sub(left.0) < DAY).map(|(round, _)| round);
     let rounds = [endpoint.round].into_iter().chain(former);
     let keys: Vec<[u8; 32]> = rounds.map(|round| key_of(&context.secret, endpoint, round)).collect();
-    let delivery = webhook::deliver(&context.webhooks, &endpoint.url, &keys, id, now.0 / SECOND, body.into()).await;
+    let sent_at = context.real_time(now).0 / SECOND;
+    let delivery = webhook::deliver(&context.webhooks, &endpoint.url, &keys, id, sent_at, body.into()).await;
     let answer = match delivery {
         Delivery::Accepted => "taken",
         Delivery::Rejected(_) | Delivery::Gone => "rejected",

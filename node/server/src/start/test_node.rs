@@ -1,0 +1,24 @@
+//! Prepares a node for testing: its clock, and a sandbox that shares the clock.
+
+use std::sync::Arc;
+
+use reckoner_shard::base::time::SECOND;
+
+use crate::base::clock::Clock as _;
+use crate::base::config::{BadSetting, Config};
+use crate::base::test_clock::TestClock;
+use crate::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
+
+/// Starts a sandbox and makes it the payment provider, unless the settings name one.
+pub(crate) async fn start_sandbox(config: &mut Config, clock: Arc<TestClock>) -> Result<Option<Sandbox>, BadSetting> {
+    if config.payment_provider.is_some() {
+        return Ok(None);
+    }
+    let (listen, book) = (([127, 0, 0, 1], 0).into(), config.data_dir.join("sandbox-book.jsonl"));
+    let arguments = SandboxArguments { listen, book, faults: Faults::default() };
+    let sandbox = sandbox::start(arguments, Arc::new(move || clock.now().0 / SECOND)).await;
+    let sandbox = sandbox.map_err(|message| BadSetting { setting: "--test-clock", message })?;
+    config.payment_provider = Some(format!("http://{}", sandbox.address()));
+    config.payment_provider_pages = true;
+    Ok(Some(sandbox))
+}

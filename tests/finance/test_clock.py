@@ -1,0 +1,66 @@
+"""The test clock, and the sandbox that follows it."""
+
+from clock_node import ClockTest, choose_card
+from harness import free_address
+
+ADA = "/v1/customers/ada"
+
+
+class TestClock(ClockTest):
+    def checkout(self, card, purpose="save"):
+        body = {"purpose": purpose, "return_url": "https://app.example/billing"}
+        checkout = self.request(f"POST {ADA}/payers/ada/checkouts", body)
+        return choose_card(checkout["url"], card)
+
+    def events(self, types):
+        events = self.request(f"GET {ADA}/feed?types={types}")["events"]
+        return [(event["at"][:10], event["data"].get("step") or event["data"].get("amount")) for event in events]
+
+    def test_renewals_retries_and_reminders_happen_on_their_days(self):
+        self.request("POST /v1/customers", {"customer": "ada", "plan": "pro"})
+        self.assertEqual(self.checkout("tok_visa"), 303)
+        self.advance("2026-03-01")
+        self.assertEqual(self.events("payment.received"), [("2026-01-15", "20.00"), ("2026-02-15", "20.00")])
+
+        self.request(f"DELETE {ADA}/payers/ada/instruments/visa-4242")
+        self.checkout("tok_no_funds")
+        self.advance("2026-03-31")
+        days = ["2026-03-15", "2026-03-18", "2026-03-22"]
+        self.assertEqual(self.events("payment.refused"), [(day, "20.00") for day in days])
+        self.assertEqual(self.events("payer.step"), [("2026-03-17", "reminded"), ("2026-03-25", "suspended")])
+
+        self.assertEqual([self.checkout(card, "pay") for card in ("tok_stolen", "4242", "tok_visa")], [402, 400, 303])
+        self.advance()
+        self.assertEqual(self.events("payment.received")[2:], [("2026-03-31", "20.00")])
+        self.assertEqual(self.request(f"GET {ADA}/payers")["payers"][0]["step"], "clear")
+
+    def test_the_clock_survives_a_crash_and_never_goes_back(self):
+        self.advance("2026-02-03T12:00:00Z")
+        self.process.kill()
+        self.node.stop(self.process)
+        self.node.serve("data", flags="--test-clock 2026-01-15")
+        self.assertEqual(self.request("GET /v1/test-clock")["now"][:13], "2026-02-03T12")
+        for to, words in [("2026-01-20", "cannot go back"), ("2062-01-01", "five years"), ("soon", "to:")]:
+            status, problem, _ = self.send("POST /v1/test-clock", {"to": to})
+            self.assertEqual(status, 400)
+            self.assertIn(words, problem["detail"])
+        self.assertEqual(self.request("POST /v1/test-clock", {"to": "2026-02-03T12:00:00Z"})["state"], "done")
+
+    def test_test_data_and_real_data_never_mix(self):
+        def failure(flags):
+            done = self.node.attempt(f"serve --listen {free_address()} {flags}")
+            self.assertEqual(done.returncode, 1)
+            return done.stderr
+
+        self.node.run("cluster backup --to backup")
+        self.node.stop(self.process)
+        self.assertIn("has a test clock", failure("--data-dir data"))
+        self.assertIn("runs alone", failure(f"--data-dir new --test-clock --join {free_address()}"))
+        self.assertIn("expected `now`", failure("--data-dir new --test-clock yesterday"))
+        self.node.run("node restore --from backup --data-dir restored")
+        self.assertIn("can never get one", failure("--data-dir restored --test-clock"))
+
+        real = self.node.serve("real")
+        self.assertIn("no test clock", self.node.attempt("cluster clock --days 1").stderr)
+        self.node.stop(real)
+        self.assertIn("can never get one", failure("--data-dir real --test-clock"))

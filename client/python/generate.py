@@ -24,7 +24,12 @@ from .values import decode, paginate
 '''
 
 # These replies have grown since a release, whose nodes send only the listed fields.
-RELEASED_FIELDS = {"AllowanceReply": ["cycle", "allowances"]}
+RELEASED_FIELDS = {
+    "AllowanceReply": ["cycle", "allowances"],
+    "ListSubscriptionsReply": ["phases"],
+    "Token": ["id", "name", "created_by"],
+    "UnpricedUsage": ["account", "meter", "service", "usage_type", "operation", "region", "quantity", "reason"],
+}
 
 
 def name_of(text):

@@ -81,6 +81,12 @@ def show_account() -> Json:
     return {"plan": account.plans[0].plan, "features": account.features, "credit": credit}
 
 
+@app.get("/billing")
+def open_billing_page() -> Json:
+    """Reckoner's own page has the invoices and the cost by day, and can do all of the above."""
+    return {"url": g.customer.link(allow=["credits", "plans", "cancel", "address"])}
+
+
 @app.post("/complete")
 def complete() -> Json:
     """Holds the most that the request can cost, and then bills what it has used."""

@@ -7,8 +7,11 @@ issuer:
   address: [100 Market Street, San Francisco CA 94105]
   country: US
   payment_days: 0
+  layout: compact
 # Each customer's month starts on its sign-up day, and a plan's fee is charged on the day it is due.
-sign_up: { day: start, at_once: true }
+# Bought credits pay for tokens, and the card pays for the plan.
+sign_up: { day: start, at_once: true, prepaid_services: [llm] }
+self_service: { plans: [free, pro], cancel: true, credits: ["10", "50"], address: true }
 terms:
   - name: standard
     retry: [3d, 7d]

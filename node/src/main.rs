@@ -122,8 +122,8 @@ struct Serve {
     /// 'cluster init' once. A node joins only the first time it starts.
     #[arg(long, value_name = "SEED,...", value_delimiter = ',')]
     join: Vec<String>,
-    /// Start a test node, whose clock 'cluster clock' can advance, with a built-in payment sandbox. The clock starts now,
-    /// or at the given day or time. Needs a new data directory, which can never hold real bills.
+    /// Start a test node, whose clock 'cluster clock' can advance, with a built-in payment sandbox. The clock starts
+    /// now, or at the given day or time. Needs a new data directory, which can never hold real bills.
     #[arg(long, value_name = "START", num_args = 0..=1, default_missing_value = "now")]
     test_clock: Option<String>,
 }

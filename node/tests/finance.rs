@@ -33,6 +33,11 @@ fn sellers_earn_what_buyers_pay() {
 }
 
 #[test]
+fn customers_serve_themselves() {
+    run("test_customer_page");
+}
+
+#[test]
 fn sellers_serve_themselves() {
     run("test_seller_access");
 }
@@ -48,6 +53,16 @@ fn prices_change_on_their_dates() {
 }
 
 #[test]
+fn costs_by_day_add_up_to_the_bills() {
+    run("test_costs");
+}
+
+#[test]
+fn compact_invoices_have_one_line_for_each_price() {
+    run("test_compact_invoices");
+}
+
+#[test]
 fn later_actions_leave_invoices_intact() {
     run("test_open_items");
 }
@@ -55,6 +70,11 @@ fn later_actions_leave_invoices_intact() {
 #[test]
 fn one_call_signs_a_self_serve_customer_up() {
     run("test_sign_up");
+}
+
+#[test]
+fn subscriptions_have_tiers_trials_add_ons_and_events() {
+    run("test_subscriptions");
 }
 
 #[test]

@@ -21,7 +21,7 @@ class ClockTest(unittest.TestCase):
         self.node.environment["RECKONER_NODE_WEBHOOK_NETWORKS"] = "127.0.0.1/32"
         self.process = self.node.serve("data", flags="--shards 2 --test-clock 2026-01-15T09:00:00Z")
         self.node.run(f"apply -f {EXAMPLE}/prices.yaml")
-        self.token = self.node.json("token create app --role billing --role producer --lifetime never")["text"]
+        self.token = self.node.json("token create app --role billing --role producer --lifetime 1h")["text"]
 
     def send(self, request: str, body: object = None, **headers: str) -> tuple[int, Any, dict[str, str]]:
         """Makes a call such as `GET /v1/me`, and returns the status, the JSON and the headers."""

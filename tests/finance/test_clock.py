@@ -1,5 +1,8 @@
 """The test clock, and the sandbox that follows it."""
 
+import json
+from concurrent.futures import ThreadPoolExecutor
+
 from clock_node import ClockTest, choose_card
 from harness import free_address
 
@@ -33,6 +36,43 @@ class TestClock(ClockTest):
         self.advance()
         self.assertEqual(self.events("payment.received")[2:], [("2026-03-31", "20.00")])
         self.assertEqual(self.request(f"GET {ADA}/payers")["payers"][0]["step"], "clear")
+
+    def test_a_plan_and_credits_are_bought_at_the_same_time(self):
+        purchases = [
+            ("subscriptions/main", {"action": "change", "plan": "pro"}),
+            ("top-ups", {"id": "a", "amount": 10}),
+            ("top-ups", {"id": "b", "amount": 50}),
+        ]
+        self.request("POST /v1/customers", {"customer": "ada", "plan": "free"})
+        self.checkout("tok_visa")
+        self.advance()
+        with ThreadPoolExecutor() as pool:
+            list(
+                pool.map(lambda buy: self.request(f"POST {ADA}/{buy[0]}", buy[1] | {"after_payment": True}), purchases)
+            )
+        self.advance()
+        self.assertEqual(sorted(amount for _, amount in self.events("payment.received")), ["10.00", "20.00", "50.00"])
+
+    def test_a_payment_is_not_left_reserved_if_a_coupon_outweighs_its_bill(self):
+        fees = [{"id": "base", "amount": "51", "period": "month", "in": "advance"}]
+        plan = {"kind": "Plan", "name": "max", "catalogue": "ai", "effective": "2026-01-01", "anchor": "start"}
+        path = self.node.folder / "max.json"
+        path.write_text(json.dumps(plan | {"fees": fees}))
+        self.node.run(f"apply -f {path}")
+        self.request("POST /v1/customers", {"customer": "ada", "plan": "pro"})
+        self.checkout("tok_visa")
+        self.advance("2026-02-05")
+        self.request(f"POST {ADA}/coupons", {"id": "half", "percent": 50})
+        self.request(f"POST {ADA}/subscriptions/main", {"action": "change", "plan": "max", "after_payment": True})
+        self.advance("2026-02-16")
+        # The first month costs half of 20 + 31 x 10 / 31, which is 15, and the second 51. The card pays 66 in all.
+        self.assertEqual([amount for _, amount in self.events("payment.received")], ["20.00", "5.00", "41.00"])
+
+    def test_the_estimate_of_the_current_cycle_ignores_the_grace_period(self):
+        self.request("POST /v1/customers", {"customer": "ada", "plan": "pro", "at_once": False})
+        self.advance("2026-02-16")
+        estimates = [self.request(f"GET {ADA}/estimate{query}") for query in ("", "?cycle=current")]
+        self.assertEqual([reply["bills"][0]["detail"]["cycle"] for reply in estimates], ["2026-01", "2026-02"])
 
     def test_the_clock_survives_a_crash_and_never_goes_back(self):
         self.advance("2026-02-03T12:00:00Z")

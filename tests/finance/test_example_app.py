@@ -91,10 +91,12 @@ class ExampleApp(ClockTest):
             ["2026-01-26 We received 10.00 USD. Thank you.", "2026-01-26 You have 0.802 USD of credit left."],
         )
 
-        # Seven renewals. The rest of the credit pays 0.80 of the first one.
+        self.assertIn("/c/#", self.browser.get("/billing", headers={"x-api-key": self.key}).json["url"])
+
+        # Seven renewals. The rest of the credit pays for none of them, since it is for tokens.
         for month in range(2, 9):
-            day, amount = f"2026-{month:02}-15", "19.20" if month == 2 else "20.00"
-            expected = [f"{day} We received {amount} USD. Thank you.", f"{day} Your pro plan has renewed."]
+            day = f"2026-{month:02}-15"
+            expected = [f"{day} We received 20.00 USD. Thank you.", f"{day} Your pro plan has renewed."]
             self.assertEqual(self.notices_until(f"2026-{month:02}-28"), expected)
             self.complete("small", 9_000_000)
 
@@ -122,14 +124,14 @@ class ExampleApp(ClockTest):
         self.billing.advance_clock("2027-02-20")
         self.assertEqual(self.post("/plan/free")["from"], "2027-03-15")
         self.billing.advance_clock("2027-03-14")
-        self.assertEqual(self.account(), ("pro", 0))
+        self.assertEqual(self.account(), ("pro", Decimal("0.802")))
         self.billing.advance_clock("2027-03-25")
-        self.assertEqual(self.account(), ("free", 0))
+        self.assertEqual(self.account(), ("free", Decimal("0.802")))
         self.complete("large", 10, 403)
 
-        # The upgrade, the credits and 13 renewals, less the credit that paid for a part of one.
+        # The upgrade, the credits and 13 renewals.
         invoices = [invoice for invoice in self.billing.api.iter_invoices_list("ada", page_size=7) if invoice.payable]
-        expected = Decimal("13.55") + 10 + 13 * 20 - Decimal("0.80")
+        expected = Decimal("13.55") + 10 + 13 * 20
         self.assertEqual((len(invoices), sum(invoice.payable for invoice in invoices)), (15, expected))
         self.assertEqual({invoice.payment_status for invoice in invoices}, {"paid"})
         self.assertEqual(

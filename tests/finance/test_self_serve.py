@@ -83,7 +83,7 @@ class SelfServe(ShopTest):
         self.assertEqual((self.payables(), self.shop.balance("acme")), (["12.00", "36.00"], 0))
         self.verify()
 
-        self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "cancel"})
+        self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "cancel", "settle": "time"})
         wait_until("the fee is credited", lambda: "-36.00" in self.payables())
         phases = self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "start", "plan": "pro"})["phases"]
         self.assertEqual([(phase["id"], phase["to"]) for phase in phases], [("main", "")])

@@ -370,9 +370,10 @@ async fn a_purchase_waits_for_its_payment() -> anyhow::Result<()> {
 
     // From the 20th on, 11 of 30 days of 30.00 are left.
     eventually("the bill", async || Ok(shop.events("bill.settled").await?.pop())).await?;
-    let told =
-        eventually("both ends", async || Ok(Some(shop.events("subscription.*").await?).filter(|all| all.len() == 2)))
-            .await?;
+    let told = eventually("both ends", async || {
+        Ok(Some(shop.events("subscription.changed").await?).filter(|all| all.len() == 2))
+    })
+    .await?;
     let told: BTreeMap<_, _> = told.iter().map(|own| (own.customer.as_str(), own.text.contains("dropped"))).collect();
     assert_eq!(told, [("c0", false), ("c1", true)].into());
     let paid: Vec<_> =

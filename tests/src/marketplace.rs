@@ -7,7 +7,8 @@ use rand::Rng as _;
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::proto::{
-    BillForm, CustomerRow, Document, ImportRequest, ReceiveRequest, ReportPaymentRequest, ShowBillsRequest,
+    AcceptOfferRequest, BillForm, CreateCustomerRequest, CustomerRow, Document, ImportRequest, ListAgreementsRequest,
+    ReceiveRequest, ReportPaymentRequest, ShowBillsRequest,
 };
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
@@ -31,6 +32,9 @@ const NUMBER: u64 = 81;
 const BILLED: &str = "2024-08";
 const BUYERS: usize = 4;
 
+/// A customer that signs up during the storm and accepts a seller's offer itself.
+const SHOPPER: &str = "shopper";
+
 /// Each service with its percentage of every bill, and its seller.
 const SERVICES: [(&str, i128, Option<&str>); 3] =
     [("db", 50, Some("dbco")), ("cdn", 30, Some("cdnco")), ("api", 20, None)];
@@ -48,6 +52,7 @@ pub fn catalogues(effective: &str) -> Vec<Document> {
     let buyers = json!({
         "kind": "Catalogue", "name": "market", "currency": "EUR", "effective": effective,
         "services": services, "meters": meters, "skus": skus, "terms": [{ "name": "standard" }],
+        "self_service": { "offers": ["db"] },
     });
     let sellers = json!({
         "kind": "Catalogue", "name": "vendors", "currency": "EUR", "effective": effective,
@@ -102,6 +107,8 @@ pub async fn work(world: World) -> turmoil::Result {
     };
     futures::future::try_join_all(buyers.iter().map(bill)).await?;
 
+    accept_offer(&client).await?;
+
     let mut paid = 0;
     for round in 0.. {
         let (customer, amount) = (buyers[random.random_range(0..BUYERS)].to_string(), 10 * random.random_range(1..10));
@@ -141,6 +148,21 @@ pub async fn work(world: World) -> turmoil::Result {
         }
         world.shared.lock().run.checked += 1;
     }
+
+    let request = ListAgreementsRequest { customer: SHOPPER.to_owned(), at_ns: None };
+    match &insist(async || client.list_agreements(request.clone()).await).await?.agreements[..] {
+        [only] if only.service == "db" => Ok(()),
+        other => Err(format!("{SHOPPER} has accepted one offer, but has the agreements {other:?}").into()),
+    }
+}
+
+async fn accept_offer(client: &Client) -> turmoil::Result {
+    let [customer, catalogue, close] = [SHOPPER, "market", "manual"].map(str::to_owned);
+    let sign_up = CreateCustomerRequest { customer, catalogue, close, ..CreateCustomerRequest::default() };
+    insist(async || client.create_customer(sign_up.clone()).await).await?;
+    let mut request = AcceptOfferRequest::default();
+    (request.customer, request.service) = (SHOPPER.to_owned(), "db".to_owned());
+    insist(async || client.accept_offer(request.clone()).await).await?;
     Ok(())
 }
 

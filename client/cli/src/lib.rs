@@ -175,7 +175,7 @@ pub enum Command {
     Diff(documents::Files),
     /// Print the JSON Schema for a kind of document
     Schema(schema::SchemaArguments),
-    /// Send usage records and show usage counters
+    /// Send usage records, and show usage counters and costs
     #[command(subcommand)]
     Usage(usage::UsageCommand),
     /// Close billing cycles

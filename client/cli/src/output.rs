@@ -152,3 +152,14 @@ fn terminal_width() -> Option<usize> {
 fn print_out(text: &str) {
     let _ = writeln!(anstream::stdout(), "{text}");
 }
+
+/// The usual billing term for a kind of bill. JSON keeps the API's values.
+pub(crate) fn kind_label(kind: &str) -> &str {
+    match kind {
+        "anniversary" => "regular",
+        "purchase" => "advance",
+        "refund" => "credit note",
+        "one_off" => "one-off",
+        other => other,
+    }
+}

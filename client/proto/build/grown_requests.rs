@@ -4,12 +4,13 @@
 use protox::prost_reflect::prost_types::FileDescriptorProto;
 
 /// Each message with the highest field number of its release. A message that contains one of them is listed too.
-pub const GROWN: [(&str, i32); 5] = [
+pub const GROWN: [(&str, i32); 6] = [
     ("CreateCustomerRequest", 16),
     ("ImportCustomersRequest", 6),
     ("TopUpRequest", 4),
     ("SetAutoTopUpRequest", 5),
     ("DocumentsRequest", 4),
+    ("SubscriptionRequest", 13),
 ];
 
 /// The number of `message_type` in a file's descriptor, with which the paths of its comments start.

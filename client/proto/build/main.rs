@@ -6,7 +6,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 27] = [
+const FILES: [&str; 29] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -15,6 +15,7 @@ const FILES: [&str; 27] = [
     "amendments.proto",
     "reports.proto",
     "bills.proto",
+    "costs.proto",
     "invoices.proto",
     "numbers.proto",
     "offboarding.proto",
@@ -31,13 +32,15 @@ const FILES: [&str; 27] = [
     "collection.proto",
     "migration.proto",
     "sellers.proto",
+    "self_service.proto",
     "authorizations.proto",
     "plans.proto",
     "test_clock.proto",
 ];
 
 /// Files whose messages no release has, so they can be non-exhaustive.
-const UNRELEASED: [&str; 3] = ["authorizations.proto", "plans.proto", "test_clock.proto"];
+const UNRELEASED: [&str; 5] =
+    ["authorizations.proto", "costs.proto", "plans.proto", "self_service.proto", "test_clock.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     FILES.iter().for_each(|file| println!("cargo:rerun-if-changed={file}"));
@@ -54,6 +57,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for name in grown {
         config.type_attribute(format!(".reckoner.v1.{name}V2"), "#[non_exhaustive]");
     }
+    // It was released with these traits, which prost derives only for messages without nested lists.
+    config.type_attribute(".reckoner.v1.UnpricedUsage", "#[derive(Eq, Hash)]");
     let unreleased = descriptors.file.iter().filter(|file| UNRELEASED.contains(&file.name()));
     for message in unreleased.flat_map(|file| &file.message_type) {
         config.type_attribute(format!(".reckoner.v1.{}", message.name()), "#[non_exhaustive]");

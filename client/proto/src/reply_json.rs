@@ -50,7 +50,7 @@ as_json! {
     MonthRevenue: month revenue recurring services;
     ServiceRevenue: service revenue recurring;
     AllowanceRow: kind id unit granted left subscription left_at_close;
-    CurrentPlan: subscription plan status seats account;
+    CurrentPlan: subscription plan status seats account renews_on ends_on;
     PayerCycleTotal: payer currency total;
 }
 

@@ -8,6 +8,7 @@ mod authorizations;
 mod calls;
 mod catalogues;
 mod changes;
+mod costs;
 mod events;
 mod invoices;
 mod migration;
@@ -17,6 +18,7 @@ mod payments;
 mod profiles;
 mod receivables;
 mod reports;
+mod self_service;
 mod sellers;
 mod test_clock;
 
@@ -323,9 +325,7 @@ impl Client {
 
     /// Which plans a customer has when.
     pub async fn subscriptions(&self, root: &AccountId) -> Result<Vec<proto::SubscriptionPhase>, Error> {
-        let request = proto::ListSubscriptionsRequest { customer: root.to_string(), freshness: None };
-        let reply = self.ask(at(root), rpc::bills::LIST_SUBSCRIPTIONS, request);
-        Ok(reply.await?.phases)
+        Ok(self.list_subscriptions(root).await?.phases)
     }
 
     /// May this customer still? What is left of its allowances, free units, credits and prepayments.

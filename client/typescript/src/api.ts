@@ -184,6 +184,8 @@ export interface UnpricedUsage {
   quantity: Decimal;
   /** The reason that the usage has no price. */
   reason: string;
+  /** The usage attributes that the meter retains, such as the model. */
+  attributes: Array<Attribute>;
 }
 
 /** The conversion of a bill's unrounded total into the currency in which it is payable. */
@@ -436,6 +438,45 @@ export interface SubscriptionPhase {
   to: string;
 }
 
+/** A subscription as of today in the customer's time zone. Fields that do not apply are empty. */
+export interface SubscriptionSummary {
+  /** The ID of the subscription. */
+  id: string;
+  /** The ID of the subscribing account. */
+  account: string;
+  /** The name of the current plan. Before the start it is the first plan, and after the end the last. */
+  plan: string;
+  /** Decimal number of seats. */
+  seats: Decimal;
+  /**
+   * `scheduled` (starts later), `trial`, `active`, `paused` or `ended`. A cancelled subscription keeps its status
+   * until `ends_on`.
+   */
+  status: string;
+  /** The first day of the subscription, or of its latest restart. */
+  started_on: string;
+  /** The first day after the latest trial. */
+  trial_until: string;
+  /** The first day of the current period or trial. */
+  period_start: string;
+  /** The first day of the next paid period. Empty if the subscription will not renew. */
+  renews_on: string;
+  /** Decimal amount of the plan's recurring fees for that period, before discounts and tax. */
+  renewal_amount: Decimal;
+  /** The currency of the catalogue, as an ISO 4217 code. */
+  currency: string;
+  /** The first day on which the subscription no longer runs. */
+  ends_on: string;
+  /** The plan after the next scheduled change. */
+  next_plan: string;
+  /** Decimal number of seats after that change. */
+  next_seats: Decimal;
+  /** The day on which that change takes effect. */
+  changes_on: string;
+  /** For an add-on, the ID of the subscription that it ends with. */
+  parent: string;
+}
+
 /** The result of a subscription request. */
 export interface SubscriptionReply {
   /** The outcome: `changed`, `same` (nothing needed to change), `planned` (dry run) or `waiting` (awaiting payment). */
@@ -464,12 +505,16 @@ export interface SubscriptionReply {
    * allowance shrinks. It is not part of `due`, and is absent if the change adds nothing.
    */
   usage_due?: Decimal;
+  /** The subscription after the change, as of today. */
+  subscription?: SubscriptionSummary;
 }
 
-/** The phases of all of a customer's subscriptions, according to the newest contract version. */
+/** A customer's subscriptions. */
 export interface ListSubscriptionsReply {
-  /** The phases, sorted by subscription and then by date. */
+  /** The past, current and future phases in the newest contract version, sorted by subscription and then by date. */
   phases: Array<SubscriptionPhase>;
+  /** Each subscription as of today, sorted by ID. */
+  subscriptions: Array<SubscriptionSummary>;
   /** The token for the next page, if the request had `page_size`. Empty on the last page. */
   next_page_token?: string;
 }
@@ -638,6 +683,10 @@ export interface CurrentPlan {
   seats: Decimal;
   /** The subscribing account, or the payer of the subscribing group. */
   account: string;
+  /** The first day of the next paid period. Empty if the subscription will not renew. */
+  renews_on: string;
+  /** The first day on which the subscription no longer runs. Empty if it has no end. */
+  ends_on: string;
 }
 
 /** A quantity that an authorization has reserved for an event. */
@@ -722,6 +771,67 @@ export interface OverviewReply {
   rows: Array<OverviewRow>;
   /** The token for requesting the next page. Empty on the last page. */
   next_page_token: string;
+}
+
+/** One group's usage and charges on one day, or in the whole billing cycle. */
+export interface CostRow {
+  /**
+   * The day in the customer's time zone, such as `2024-09-03`. Set only if `window` is `day`. Empty for a meter
+   * without daily totals, and for a charge that belongs to the whole cycle, such as a price's minimum.
+   */
+  day?: string;
+  /** The ID of the meter. Set only when grouping by `meter`. */
+  meter?: string;
+  /** The SKU, which is empty for usage without a price. Set only when grouping by `sku`. */
+  sku?: string;
+  /** The service. Set only when grouping by `service`. */
+  service?: string;
+  /** The ID of the account. Set only when grouping by `account`. */
+  account?: string;
+  /** The ID of the payer. Set only when grouping by `payer`. */
+  payer?: string;
+  /** The billing group. Set only when grouping by `group`. */
+  group?: string;
+  /** The operation. Set only when grouping by `operation`. */
+  operation?: string;
+  /** The region. Set only when grouping by `region`. */
+  region?: string;
+  /** The values of the attributes that the rows are grouped by. A value is empty for usage without that attribute. */
+  attributes: Array<Attribute>;
+  /**
+   * Decimal quantity in the meter's unit. Set only when grouping or filtering by `meter`. Empty if the meter's
+   * aggregation is not `sum` or `count`.
+   */
+  quantity?: Decimal;
+  /** Decimal share of the usage lines, after allowances and tiers. */
+  subtotal: Decimal;
+  /** Decimal share of the discounts, private rates and surcharges on that usage. A reduction is negative. */
+  discount: Decimal;
+  /** Decimal sum of `subtotal` and `discount`. */
+  cost: Decimal;
+}
+
+/** A billing cycle's usage charges by day and group. */
+export interface QueryCostsReply {
+  /** The billing cycle that was read. */
+  cycle: string;
+  /** The cycle's first day in the customer's time zone, such as `2024-09-01`. */
+  first_day: string;
+  /** The cycle's last day. */
+  last_day: string;
+  /** The currency of the amounts, which is that of the catalogue. */
+  currency: string;
+  /** Decimal sum of the rows' `cost`. */
+  cost: Decimal;
+  /** The rows, sorted by day and then by group. Rows without a day come first. Days without usage are omitted. */
+  rows: Array<CostRow>;
+  /**
+   * The meters in the rows that have no daily totals. Their rows have no `day`. A meter has daily totals if its
+   * aggregation is `sum` or `count`, and its `bucket` is `day` or finer.
+   */
+  meters_without_days: Array<string>;
+  /** The dimensions in which this customer's usage has a value, for use in `group_by`. */
+  dimensions: Array<string>;
 }
 
 /** A page of invoices. */
@@ -1659,6 +1769,8 @@ export interface Token {
   created_by: string;
   /** The time at which the token expires. Absent if the token never expires. */
   expires_at?: Instant;
+  /** The self-service changes that a customer's short-lived link allows. Empty for every other token. */
+  allow: Array<string>;
 }
 
 /** The caller's identity and basic information about the cluster. */
@@ -2405,6 +2517,108 @@ export interface ListAgreementsReply {
   next_page_token?: string;
 }
 
+/** A short-lived link to a customer's page. */
+export interface CustomerSession {
+  /** The link. It starts with the `public_url` setting, or else with the address of the node. */
+  url: string;
+  /** The part of `url` that follows the address. The token is in the fragment after `#`. */
+  path: string;
+  /** The time at which the link expires. */
+  expires_at: Instant;
+}
+
+/** A fee of a plan that a customer can choose. */
+export interface PlanChoiceFee {
+  /** The display name of the fee, or else its ID. */
+  name: string;
+  /** Decimal amount for one period, before tax. Empty if the amount depends on the number of seats in tiers. */
+  amount: Decimal;
+  /** How often the fee is charged: `once`, `day`, `week`, `month`, `quarter` or `year`. */
+  period: string;
+  /** Whether the fee is charged for each seat. */
+  per_seat: boolean;
+}
+
+/** A plan that a customer can choose. */
+export interface PlanChoice {
+  /** The name of the plan. */
+  plan: string;
+  /** The seller's service that the plan belongs to. Empty for your own plans. */
+  service: string;
+  /** The ID of the subscription that would switch to the plan. Empty if the plan would start a subscription. */
+  subscription: string;
+  /** The plan's fees at list prices. */
+  fees: Array<PlanChoiceFee>;
+}
+
+/** One tier of a price. */
+export interface PriceTier {
+  /** Decimal quantity at which the tier ends. Omit it in the last tier. */
+  up_to: Decimal;
+  /** Decimal rate for each unit in the tier. */
+  rate: Decimal;
+  /** Decimal fee for reaching the tier. */
+  flat: Decimal;
+}
+
+/** The list price of a seller's SKU. */
+export interface OfferPrice {
+  /** The display name of the SKU, or else its ID. */
+  name: string;
+  /** The unit that the rates are for. */
+  unit: string;
+  /** The charge model, such as `per_unit` or `graduated`. */
+  model: string;
+  /** The tiers in ascending order. A price without tiers has one. */
+  tiers: Array<PriceTier>;
+}
+
+/** A seller's public offer. */
+export interface SellerOffer {
+  /** The ID of the service. */
+  service: string;
+  /** The display name of the service. */
+  name: string;
+  /** Whether the customer already has an agreement for the service. */
+  accepted: boolean;
+  /** The list prices of up to 100 of the service's SKUs. */
+  prices: Array<OfferPrice>;
+}
+
+/** The address on a customer's bills. */
+export interface PostalAddress {
+  /** The lines of the address. */
+  lines: Array<string>;
+  /** The country, as an ISO 3166 code. The customer cannot edit it. */
+  country: string;
+  /** The tax ID. The customer cannot edit it. */
+  tax_id: string;
+}
+
+/** The changes that both the catalogue and the caller's link allow. */
+export interface SelfServiceChoices {
+  /** The currency of all amounts in this response, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal amounts of credit that the customer can buy, before tax. */
+  credits: Array<Decimal>;
+  /** The plans that the customer can subscribe or switch to. */
+  plans: Array<PlanChoice>;
+  /** The most seats that the customer can choose. 0 if it cannot choose its seats. */
+  max_seats: number;
+  /** The IDs of the subscriptions that the customer can cancel or reinstate. */
+  cancellable: Array<string>;
+  /** The sellers' public offers. */
+  offers: Array<SellerOffer>;
+  /** The address on the customer's bills. Absent if the customer cannot edit it. */
+  address?: PostalAddress;
+}
+
+/** The result of a customer's own change. */
+export interface SelfServiceReply {
+  /** The outcome: `changed`, or `same` if nothing needed to change. */
+  verdict: string;
+}
+
 /** The result of releasing a hold. */
 export interface ReleaseAuthorizationReply {
   /** False if there was no such hold, or it was already settled, released or expired. */
@@ -2676,7 +2890,10 @@ export class Api {
   async billsEstimate(customer: string | number, options: {
     /** Returns only this payer's bills. Defaults to all payers. */
     payer?: string;
-    /** The billing cycle, such as `2024-09`. Defaults to the oldest cycle that is not yet closed. */
+    /**
+     * The billing cycle, such as `2024-09`, or `current`. Defaults to the oldest cycle that is not yet closed,
+     * which is the previous one during the grace period.
+     */
     cycle?: string;
     /**
      * The name of a billing group. If set, returns that group's pro forma bill instead of the payers' bills. Cannot
@@ -2736,7 +2953,10 @@ export class Api {
      * `reinstate` (withdraws a cancellation) or `end` (on the given day, without notice).
      */
     action: string;
-    /** The date of the action in the customer's calendar, such as `2026-09-11`. Defaults to today. */
+    /**
+     * The date of the action in the customer's calendar, such as `2026-09-11`. Defaults to today. A cancellation or
+     * a downgrade that is dated on a renewal day replaces that renewal. Without a date, it waits for the next one.
+     */
     from?: string;
     /** The name of the plan. Applies to `start` and `change`. */
     plan?: string;
@@ -2753,7 +2973,10 @@ export class Api {
     settle?: string;
     /** The account that subscribes. Applies to `start`. Defaults to the customer with all of its accounts. */
     account?: string;
-    /** The first paid day, which overrides the plan's trial period. Applies to `start`. */
+    /**
+     * The first paid day, or `now` for the date of the action. With `start`, it overrides the plan's trial period.
+     * With `change`, it starts a trial, or extends or shortens the running one.
+     */
     trial_until?: string;
     /**
      * If true, one-time fees and fees in advance are billed separately on the day they fall due. Applies to
@@ -2772,13 +2995,18 @@ export class Api {
      * within 24 hours, and it takes effect from today. Requires a subscription with `at_once`.
      */
     after_payment?: boolean;
+    /**
+     * The ID of a running subscription. The new subscription is its add-on, shares its `at_once`, and ends when it
+     * ends. Applies to `start`.
+     */
+    parent?: string;
   }): Promise<SubscriptionReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/subscriptions/${id}`, body: options });
   }
 
   /**
-   * Lists a customer's subscriptions and the plan in effect during each period. Roles: reader, billing, auditor,
-   * customer.
+   * Lists a customer's subscriptions with their status and renewal date, and their phases over time. Roles:
+   * reader, billing, auditor, customer.
    */
   async billsListSubscriptions(customer: string | number, options: {
     /** The maximum number of items to return, up to 10,000. */
@@ -2789,9 +3017,9 @@ export class Api {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/subscriptions`, query: options });
   }
 
-  /** Iterates over the `phases` of all pages of `billsListSubscriptions`. */
-  iterBillsListSubscriptions(customer: string | number, options: Omit<NonNullable<Parameters<Api["billsListSubscriptions"]>[1]>, "page_token"> = {}): AsyncGenerator<ListSubscriptionsReply["phases"][number]> {
-    return paginate((page_token) => this.billsListSubscriptions(customer, { ...options, page_token }), (page) => page.phases);
+  /** Iterates over the `subscriptions` of all pages of `billsListSubscriptions`. */
+  iterBillsListSubscriptions(customer: string | number, options: Omit<NonNullable<Parameters<Api["billsListSubscriptions"]>[1]>, "page_token"> = {}): AsyncGenerator<ListSubscriptionsReply["subscriptions"][number]> {
+    return paginate((page_token) => this.billsListSubscriptions(customer, { ...options, page_token }), (page) => page.subscriptions);
   }
 
   /** Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer. */
@@ -2974,6 +3202,27 @@ export class Api {
   /** Iterates over the `rows` of all pages of `billsOverview`. */
   iterBillsOverview(cycle: string | number, options: Omit<NonNullable<Parameters<Api["billsOverview"]>[1]>, "page_token"> = {}): AsyncGenerator<OverviewReply["rows"][number]> {
     return paginate((page_token) => this.billsOverview(cycle, { ...options, page_token }), (page) => page.rows);
+  }
+
+  /**
+   * Divides a billing cycle's usage charges by day and by dimensions such as a model or an API key. The rows add
+   * up exactly to the usage lines of the cycle's issued bills and its estimate. Fees, credits, prepayments, taxes
+   * and credit notes are not included. Roles: reader, billing, auditor, customer.
+   */
+  async costsQuery(customer: string | number, options: {
+    /** The billing cycle, such as `2024-09`. Defaults to the current cycle. */
+    cycle?: string;
+    /** The window size: `day`, or `cycle` for one row per group. Defaults to `cycle`. */
+    window?: string;
+    /**
+     * The dimensions to group by: `meter`, `sku`, `service`, `account`, `payer`, `group`, `operation`, `region` or
+     * `attribute:NAME`. You can separate several dimensions with commas.
+     */
+    group_by?: Array<string>;
+    /** Includes only this meter. Defaults to all meters. */
+    meter?: string;
+  } = {}): Promise<QueryCostsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/costs`, query: options });
   }
 
   /**
@@ -3261,7 +3510,8 @@ export class Api {
 
   /**
    * Creates or updates up to 1,000 customers. Send one JSON object per line, with the same fields as for a single
-   * customer. The response has a result for each line. Roles: billing.
+   * customer. The response has a result for each line. With the content type `application/json`, the body is
+   * instead one customer, with the request and response of `POST /v1/signups`. Roles: billing.
    */
   async documentsSignUp(documents: Documents, options: {
     /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
@@ -3725,7 +3975,10 @@ export class Api {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/links`, body: options });
   }
 
-  /** Revokes all of a customer's links. Roles: billing. */
+  /**
+   * Revokes all of a customer's links, including short-lived ones and those in emails. Returns the stored links.
+   * Roles: billing.
+   */
   async accessRevokeLinks(customer: string | number): Promise<TokensReply> {
     return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}/links` });
   }
@@ -4458,6 +4711,106 @@ export class Api {
   /** Iterates over the `agreements` of all pages of `sellersListAgreements`. */
   iterSellersListAgreements(customer: string | number, options: Omit<NonNullable<Parameters<Api["sellersListAgreements"]>[1]>, "page_token"> = {}): AsyncGenerator<ListAgreementsReply["agreements"][number]> {
     return paginate((page_token) => this.sellersListAgreements(customer, { ...options, page_token }), (page) => page.agreements);
+  }
+
+  /**
+   * Creates a short-lived link to a customer's page. The link is signed instead of stored, so you can create one
+   * for each visit. Revoking the customer's links also revokes it. Roles: billing.
+   */
+  async selfServiceCreateSession(customer: string | number, options: {
+    /**
+     * The changes that the link allows: `credits`, `plans`, `cancel`, `offers` and `address`. Every link can also
+     * read bills and usage, pay open bills and replace the card.
+     */
+    allow?: Array<string>;
+    /** The number of minutes until the link expires, up to 1,440. Defaults to 60. */
+    minutes?: number;
+  } = {}): Promise<CustomerSession> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/sessions`, body: options });
+  }
+
+  /** Lists the changes that the caller can make. Roles: billing, customer. */
+  async selfServiceListChoices(customer: string | number): Promise<SelfServiceChoices> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/self-service` });
+  }
+
+  /**
+   * Charges the customer's card for prepaid credit. The balance rises when the payment succeeds. Roles: billing,
+   * customer.
+   */
+  async selfServiceBuyCredits(customer: string | number, options: {
+    /** A required idempotency key. The top-up gets it as its ID, after the prefix `self-`. */
+    id: string;
+    /** Decimal amount to buy, before tax. It must be one of the catalogue's `self_service.credits`. */
+    amount: Quantity;
+  }): Promise<GrantReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/self-service/credits`, body: options });
+  }
+
+  /** Returns the cost and the date of a plan change, and changes nothing. Roles: billing, customer. */
+  async selfServicePreviewPlan(customer: string | number, options: {
+    /**
+     * `subscribe` (default) starts a plan or switches to it. `cancel` ends the subscription after its paid period
+     * and its notice period, and `reinstate` withdraws a cancellation.
+     */
+    action?: string;
+    /** The name of the plan. Required for `subscribe`. */
+    plan?: string;
+    /** The number of seats. Applies to `subscribe`. Defaults to the current number, or to 1 for a new subscription. */
+    seats?: number;
+    /** The ID of the subscription. Required only if the request could mean several. */
+    subscription?: string;
+    /**
+     * Decimal amount that the preview returned as `due`. If set, the request is rejected if it would cost anything
+     * else.
+     */
+    expect?: Quantity;
+  } = {}): Promise<SubscriptionReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/self-service/plan/preview`, body: options });
+  }
+
+  /**
+   * Starts, switches or cancels a plan, with the default proration and without a new trial. A change with an
+   * amount due is made when the card payment succeeds. Roles: billing, customer.
+   */
+  async selfServiceChangePlan(customer: string | number, options: {
+    /**
+     * `subscribe` (default) starts a plan or switches to it. `cancel` ends the subscription after its paid period
+     * and its notice period, and `reinstate` withdraws a cancellation.
+     */
+    action?: string;
+    /** The name of the plan. Required for `subscribe`. */
+    plan?: string;
+    /** The number of seats. Applies to `subscribe`. Defaults to the current number, or to 1 for a new subscription. */
+    seats?: number;
+    /** The ID of the subscription. Required only if the request could mean several. */
+    subscription?: string;
+    /**
+     * Decimal amount that the preview returned as `due`. If set, the request is rejected if it would cost anything
+     * else.
+     */
+    expect?: Quantity;
+  } = {}): Promise<SubscriptionReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/self-service/plan`, body: options });
+  }
+
+  /**
+   * Accepts a seller's public offer, so that the customer's usage of the service is billed. An existing agreement
+   * for the service stays as it is. Roles: billing, customer.
+   */
+  async selfServiceAcceptOffer(customer: string | number, service: string | number): Promise<SelfServiceReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/self-service/offers/${service}`, body: {} });
+  }
+
+  /**
+   * Replaces the postal address, starting with the next bill. The country and the tax ID stay as they are. Roles:
+   * billing, customer.
+   */
+  async selfServiceSetAddress(customer: string | number, options: {
+    /** The whole postal address, in 1 to 8 lines. */
+    lines?: Array<string>;
+  } = {}): Promise<SelfServiceReply> {
+    return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/self-service/address`, body: options });
   }
 
   /**

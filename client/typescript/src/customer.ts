@@ -12,9 +12,11 @@ import type {
   CustomerProfile,
   EndCustomerReply,
   GrantReply,
+  QueryCostsReply,
   RemovalReply,
   SubscriptionPhase,
   SubscriptionReply,
+  SubscriptionSummary,
   UsageWindow,
 } from "./api.js";
 import { Unavailable } from "./errors.js";
@@ -76,6 +78,16 @@ export class Customer {
     return this.#api.profilesShow(this.id);
   }
 
+  /**
+   * Returns the URL of the customer's own page, valid for an hour by default. Create one for each visit. Every link can
+   * read bills, pay them and replace the card. `allow` adds changes that the catalogue's `self_service` offers.
+   */
+  async link(
+    options: { allow?: ("credits" | "plans" | "cancel" | "offers" | "address")[]; minutes?: number } = {},
+  ): Promise<string> {
+    return (await this.#api.selfServiceCreateSession(this.id, options)).url;
+  }
+
   /** Changes the profile, starting with the next bill. */
   async updateProfile(changes: ProfileChanges): Promise<CustomerProfile> {
     const address = changes.address?.length === 0 ? [""] : changes.address;
@@ -89,22 +101,36 @@ export class Customer {
     return reply.profile!;
   }
 
-  /** Subscribes to a plan. With `at_once`, fees in advance get a bill of their own. */
+  /**
+   * Subscribes to a plan. With `at_once`, fees in advance get a bill of their own. An add-on has an `id` of its own,
+   * and ends with the subscription that `parent` names.
+   */
   subscribe(
     plan: string,
-    options: SubscriptionOptions<"seats" | "account" | "trial_until" | "at_once"> = {},
+    options: SubscriptionOptions<"seats" | "account" | "trial_until" | "at_once" | "parent"> = {},
   ): Promise<SubscriptionReply> {
     return this.#change("start", { ...options, plan });
   }
 
-  /** Changes the plan or the seats. By default, an upgrade is prorated and a downgrade awaits the next period. */
-  changeSubscription(options: SubscriptionOptions<"plan" | "seats" | "settle">): Promise<SubscriptionReply> {
+  /**
+   * Changes the plan or the seats. By default, an upgrade is prorated and a downgrade awaits the next period.
+   * `trial_until` starts, extends or shortens a trial. It is the first paid day, or "now".
+   */
+  changeSubscription(
+    options: SubscriptionOptions<"plan" | "seats" | "settle" | "trial_until">,
+  ): Promise<SubscriptionReply> {
     return this.#change("change", options);
   }
 
   /** Cancels at the end of the period or, with `settle: "time"`, as soon as the plan's notice period is over. */
   cancelSubscription(options: SubscriptionOptions<"settle"> = {}): Promise<SubscriptionReply> {
     return this.#change("cancel", options);
+  }
+
+  /** Returns a subscription's plan, status and renewal date as of today, if there is one with this id. */
+  async subscription(id = "main"): Promise<SubscriptionSummary | undefined> {
+    const { subscriptions } = await this.#api.billsListSubscriptions(this.id);
+    return subscriptions?.find((summary) => summary.id === id);
   }
 
   /** Returns the plan, seats and status of each subscription over time. */
@@ -180,7 +206,7 @@ export class Customer {
     return this.#api.offboardingErase(this.id);
   }
 
-  /** Estimates the bills of a cycle such as "2026-09". The default is the oldest open cycle. */
+  /** Estimates the bills of a cycle such as "2026-09" or "current". The default is the oldest open cycle. */
   async estimate(options: { cycle?: string; payer?: string } = {}): Promise<Estimate> {
     const { bills } = await this.#api.billsEstimate(this.id, options);
     return new Estimate(bills.flatMap((bill) => bill.detail ?? []));
@@ -199,6 +225,11 @@ export class Customer {
   /** Returns the usage of a meter. */
   async usage(meter: string, query: Omit<Parameters<Api["billsQueryUsage"]>[1], "meter"> = {}): Promise<UsageWindow[]> {
     return (await this.#api.billsQueryUsage(this.id, { ...query, meter })).rows;
+  }
+
+  /** Divides a cycle's usage charges by day and by dimensions like "attribute:model". The default is this cycle. */
+  costs(query: Options<"costsQuery"> = {}): Promise<QueryCostsReply> {
+    return this.#api.costsQuery(this.id, query);
   }
 
   /** Returns all issued bills, newest cycle first. */

@@ -107,9 +107,9 @@ export async function* events(operation: Operation, fields: Fields, signal?: Abo
 }
 
 /** Saves the file that a call answers. */
-export async function download(operation: Operation, fields: Fields) {
+export async function download(operation: Operation, fields: Fields, defaultName = "export") {
   const response = await respond(operation, fields);
-  const name = decodeURIComponent(response.headers.get("content-disposition")?.split("''")[1] ?? "export");
+  const name = decodeURIComponent(response.headers.get("content-disposition")?.split("''")[1] ?? defaultName);
   const file = await response.blob().catch(() => {
     throw new Problem("the download was interrupted and the file was not saved; try again");
   });

@@ -2,15 +2,12 @@
 import { render } from "preact";
 import { useState } from "preact/hooks";
 import { call, session } from "./api";
-import { CheckoutResult } from "./collection/checkout";
 import { Frame } from "./frame";
 import { useLoad, useRoute } from "./hooks";
-import { monthAfter, thisMonth } from "./numbers";
-import { BillList, SoFar, Terms } from "./pages/account";
 import { Estimate, IssuedBill } from "./pages/bill";
-import { hasBooks, OwnBooks, Statement, usePayers } from "./pages/books";
 import { Sales } from "./pages/sales";
 import { Usage } from "./pages/usage";
+import { Overview } from "./self-service/overview";
 import { Loaded, Notice, Page } from "./ui";
 
 function takeToken() {
@@ -23,26 +20,6 @@ async function read() {
   session.me = await call("Access.WhoAmI");
   const [customer] = session.me.token!.grant!.customers;
   return { customer, ...(await call("Bills.Parties", { customer })) };
-}
-
-function Overview({ customer, name }: { customer: string; name: string }) {
-  const [revision, setRevision] = useState(0);
-  const refresh = () => setRevision((last) => last + 1);
-  const payers = usePayers(customer, revision);
-  return (
-    <Page title={name}>
-      <CheckoutResult customer={customer} onComplete={refresh} />
-      <OwnBooks state={payers} onChange={refresh} />
-      <SoFar customer={customer} cycles={[monthAfter(thisMonth(), -1), thisMonth()]} />
-      <div class="columns wide-first">
-        <BillList customer={customer} revision={revision} />
-        <Terms customer={customer} />
-      </div>
-      {payers.value?.filter(hasBooks).map((own) => (
-        <Statement payer={own} />
-      ))}
-    </Page>
-  );
 }
 
 function OwnPage() {
@@ -65,7 +42,7 @@ function OwnPage() {
       <span class="brand">{issuer}</span>
       <nav aria-label="Sections">
         <a href="#/" aria-current={section !== "usage" && section !== "sales" ? "page" : undefined}>
-          {is_seller ? "Statements" : "Bills"}
+          {is_seller ? "Statements" : "Overview"}
         </a>
         {is_seller && (
           <a href="#/sales" aria-current={section === "sales" ? "page" : undefined}>

@@ -87,7 +87,8 @@ const LABELS: Record<string, string> = {
   ...{ weak: "soft decline", dead: "unusable", asked: "evidence requested", taken: "funds withdrawn" },
   ...{ unplaced: "unmatched", set_aside: "undelivered", step: "dunning", terms: "collection policy" },
   ...{ dispute: "card dispute", untold: "inconclusive", one_off: "one-off invoice" },
-  ...{ minimum: "below the minimum charge" },
+  ...{ minimum: "below the minimum charge", anniversary: "monthly bill", purchase: "plan fee or top-up" },
+  ...{ void: "voiding credit note", reissue: "reissued bill", interim: "interim bill" },
 };
 export const labelOf = (value: string) => LABELS[value] ?? value.replaceAll("_", " ");
 

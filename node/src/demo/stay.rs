@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
+use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
 use reckoner_sdk::source::finding::Source;
 use reckoner_server::base::clock::{Clock, SystemClock};
 use reckoner_server::base::config::Config;
@@ -80,7 +80,10 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
     let provider =
         sandbox::start(arguments, Arc::new(move || seconds.now().0 / SECOND)).await.map_err(anyhow::Error::msg)?;
     let payment_provider = Some(format!("http://{}", provider.address()));
-    let settings = Config { console_name: "demo".to_owned(), payment_provider, ..Config::default() };
+    // Visitors on other machines cannot reach the sandbox's card page.
+    let payment_provider_pages = listen.is_none_or(|address| address.ip().is_loopback());
+    let settings =
+        Config { console_name: "demo".to_owned(), payment_provider, payment_provider_pages, ..Config::default() };
     let config = LocalConfig {
         nodes: NODES,
         shards: SHARDS,
@@ -103,9 +106,11 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
         repeat(|| payments::add_profiles_and_cards(&client, &town)).await?;
         history(&screen, &client, &clock, &town, (first, today)).await?;
         let token = repeat(|| visitor(&client)).await?;
+        let page = repeat(|| customer_page(&client, &town)).await?;
         anstream::println!(
             "\nThe demo runs until you press Ctrl-C. Open the console:\n\n  http://{address}/#token={token}\n"
         );
+        anstream::println!("Open a customer's own page:\n\n  http://{address}{page}\n");
         anstream::println!("To use the command line:\n\n  export RECKONER_ENDPOINT={address} RECKONER_TOKEN={token}\n");
         if listen.is_some_and(|address| !address.ip().is_loopback()) {
             anstream::println!("From other machines, use https and accept the demo's self-signed certificate.\n");
@@ -209,6 +214,16 @@ async fn visitor(client: &Client) -> Result<Option<String>> {
     let name = if taken == 0 { "visitor".to_owned() } else { format!("visitor-{taken}") };
     let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
     Ok(Some(client.create_token(CreateTokenRequest { name, grant, ..Default::default() }).await?.text))
+}
+
+/// The path of a link that allows every change for a day.
+async fn customer_page(client: &Client, town: &[Customer]) -> Result<Option<String>> {
+    let customer =
+        town.iter().find(|customer| customer.is_self_serve()).or(town.first()).context("the town is empty")?;
+    let mut request = CreateSessionRequest::default();
+    (request.customer, request.minutes) = (customer.id().to_owned(), 24 * 60);
+    request.allow = ["credits", "plans", "cancel", "offers", "address"].map(str::to_owned).into();
+    Ok(Some(client.create_session(request).await?.path))
 }
 
 /// Never ends. What a visitor does to the cluster may cost a round, and the next one goes on.

@@ -95,6 +95,11 @@ impl Customer {
         }
     }
 
+    /// Its plan is billed in advance, so it can upgrade on its own page.
+    pub fn is_self_serve(&self) -> bool {
+        self.number % 60 == 59
+    }
+
     fn is_buyer(&self) -> bool {
         self.number % 3 == 1
     }
@@ -129,8 +134,10 @@ impl Customer {
             "tax_id": format!("{country}{:09}", draw(&[self.number.into(), 1]) % 1_000_000_000),
         });
         let (plan, seats) = if self.size >= 20 { ("business", 1) } else { ("team", self.size + 1) };
-        let subscription =
-            json!({ "id": "main", "plan": plan, "seats": seats.to_string(), "from": self.first.start() });
+        let subscription = json!({
+            "id": "main", "plan": plan, "seats": seats.to_string(), "from": self.first.start(),
+            "at_once": self.is_self_serve(),
+        });
         let accounts: Vec<Value> =
             self.accounts.iter().filter(|own| **own != self.id).map(|own| json!({ "id": own })).collect();
         let agreements = Vec::from_iter(self.is_buyer().then(|| json!({ "service": "db" })));

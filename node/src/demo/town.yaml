@@ -55,6 +55,13 @@ terms:
   - name: standard
     retry: [3d, 15d]
     steps: [{ id: reminded, after: 4d }, { id: warned, after: 16d }, { id: suspended, after: 45d }]
+self_service:
+  plans: [team, business]
+  max_seats: 200
+  cancel: true
+  credits: ["50", "200", "1000"]
+  offers: [db]
+  address: true
 pools:
   - { id: free-transfer, units: "100", skus: [transfer] }
 ---

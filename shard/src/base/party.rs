@@ -79,6 +79,9 @@ pub const TAX_WORDS: [&str; 7] = [
     "Taxes are rounded for each rate, over all bills of the period.",
 ];
 
+/// The labels that only the compact layout has.
+const COMPACT_WORDS: [&str; 2] = ["Credits applied", "Credit remaining"];
+
 /// The categories of services that FOCUS 1.4 knows.
 const CATEGORIES: [&str; 19] = [
     "AI and Machine Learning",
@@ -143,6 +146,29 @@ pub struct IssuerDocument {
     /// in this catalogue and in its contracts. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub e_invoice: bool,
+    /// The level of detail of printed invoices and e-invoices. Default: `detailed`.
+    #[serde(default, skip_serializing_if = "InvoiceLayout::is_detailed")]
+    pub layout: InvoiceLayout,
+}
+
+/// The level of detail of an invoice. The layout changes no total.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum InvoiceLayout {
+    /// Each account, region and attribute value has its own lines.
+    #[default]
+    Detailed,
+    /// Each price has one line. One line shows what credits and prepayments paid, and a note shows the credit that
+    /// remains.
+    Compact,
+}
+
+impl InvoiceLayout {
+    fn is_detailed(&self) -> bool {
+        *self == InvoiceLayout::Detailed
+    }
 }
 
 /// The recipient details and the payment term for a payer's invoices.
@@ -227,7 +253,7 @@ impl IssuerDocument {
         }
         for (language, words) in &self.words {
             let path = path.key("words").key(language);
-            let labels = [&WORDS[..], &TAX_WORDS].concat();
+            let labels = [&WORDS[..], &TAX_WORDS, &COMPACT_WORDS].concat();
             if let Some(unknown) = words.keys().find(|word| !labels.contains(&word.as_str())) {
                 let message = format!("invoices have no label '{unknown:.40}' to translate");
                 problems.error(&path, message, format!("the labels are {}", labels.join(", ")));

@@ -29,6 +29,8 @@ pub use plans::{grants, plan_purchases, plan_terms};
 pub use rating::{attribute, measure, usage_stage};
 pub use v1::plain_bill;
 
+#[doc(hidden)]
+pub mod costs;
 pub mod draft;
 pub mod fold;
 pub mod input;

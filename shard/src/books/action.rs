@@ -136,6 +136,10 @@ pub enum SlotAction {
         listing: ListingKey,
         action: TotalAction,
     },
+    /// Raises the events of a customer's subscriptions up to today.
+    SubscriptionEvents {
+        root: AccountId,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.
@@ -285,6 +289,7 @@ impl BooksCommand {
         let action = match &self.action {
             SlotAction::Mail { .. }
             | SlotAction::Total { .. }
+            | SlotAction::SubscriptionEvents { .. }
             | SlotAction::AddRevenue { .. }
             | SlotAction::DismissUnpriced { .. } => {
                 return false;
@@ -312,6 +317,7 @@ impl BooksCommand {
             SlotAction::Payer { root, .. }
             | SlotAction::Watch { root, .. }
             | SlotAction::Observe { root, .. }
+            | SlotAction::SubscriptionEvents { root }
             | SlotAction::DismissUnpriced { root, .. } => Some(root),
             SlotAction::Total { listing, action: TotalAction::Count { .. } } => Some(&listing.seller),
             _ => None,

@@ -192,6 +192,10 @@ pub struct SubscriptionDocument {
     /// First day of the subscription, such as `2026-09-18`. For a fee that is prorated by time, this can be a
     /// timestamp.
     pub from: Timestamp,
+    /// Id of the plan subscription that this one is an add-on to. The add-on ends no later than its parent, which
+    /// cannot itself be an add-on. Allowed only with `plan`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<String>,
     /// Day or timestamp at which the subscription ends. The end is exclusive, so this day is not charged. Default: no
     /// end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -229,8 +233,8 @@ impl SubscriptionDocument {
     }
 }
 
-/// A change to a plan subscription. Set at least one of `plan`, `seats` and `status`. A field that is left out keeps
-/// its current value.
+/// A change to a plan subscription. Set at least one of `plan`, `seats`, `status` and `trial_until`. A field that is
+/// left out keeps its current value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -253,6 +257,15 @@ pub struct ChangeDocument {
     /// cancellation accepts only `time` and `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle: Option<Settle>,
+    /// The first paid day after a trial, on or after `from`. It moves the end of a running trial. Otherwise it starts a
+    /// trial on the day of the change, and the unused time of a paid period is credited. Cannot be combined with
+    /// `settle`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial_until: Option<Timestamp>,
+    /// If true, a cancellation or a downgrade that is dated on the first day of a period lets that period run to its
+    /// end. Reckoner sets it for a request on the renewal day that names no date. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub at_period_end: bool,
 }
 
 /// The status that a change gives to a plan subscription.

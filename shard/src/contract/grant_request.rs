@@ -54,11 +54,12 @@ impl GrantRequest {
     }
 
     /// Changes the document, and returns the id of the clause concerned. `terms` has all of the customer's clauses
-    /// before the change, and `current` is the current cycle.
+    /// before the change, and `current` is the current cycle. A new prepayment pays for `services`, or for everything.
     pub(crate) fn add_to(
         &self,
         document: &mut ContractDocument,
         (terms, past): (&ContractDocument, &PastGrants),
+        services: &[String],
         current: CycleId,
     ) -> Result<String, Refusal> {
         match self {
@@ -80,7 +81,7 @@ impl GrantRequest {
                     return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };
                 }
                 let prepayment = choose_prepayment(prepayment.as_deref(), terms, current)?;
-                open_prepayment(document, terms, &prepayment, current);
+                open_prepayment(document, terms, (&prepayment, services), current);
                 document.grants.top_ups.push(TopUpDocument {
                     id: id.clone(),
                     prepayment: prepayment.clone(),
@@ -96,7 +97,7 @@ impl GrantRequest {
                     let detail = "the customer has no prepayment, so there are no automatic top-ups to stop";
                     return Err(Refusal::new(Reason::NotFound, detail));
                 }
-                open_prepayment(document, terms, &id, current);
+                open_prepayment(document, terms, (&id, services), current);
                 set_rule(document, &id, rule.clone())?;
                 Ok(id)
             }
@@ -207,9 +208,18 @@ fn choose_prepayment(named: Option<&str>, terms: &ContractDocument, current: Cyc
     Err(Refusal::new(Reason::InvalidValue, detail))
 }
 
-fn open_prepayment(document: &mut ContractDocument, terms: &ContractDocument, id: &str, current: CycleId) {
+fn open_prepayment(
+    document: &mut ContractDocument,
+    terms: &ContractDocument,
+    (id, services): (&str, &[String]),
+    current: CycleId,
+) {
     if !has_clause(terms, id) {
-        grant(document, clause_of(id, current, json!({ "mechanism": "prepayment", "amount": "0", "purchase": true })));
+        let mut fields = json!({ "mechanism": "prepayment", "amount": "0", "purchase": true });
+        if !services.is_empty() {
+            fields["scope"] = json!({ "service": services });
+        }
+        grant(document, clause_of(id, current, fields));
     }
 }
 

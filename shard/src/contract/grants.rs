@@ -21,11 +21,15 @@ pub struct GrantsDocument {
     /// The amounts that were already invoiced when a top-up or a percent coupon was granted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invoiced: Vec<InvoicedDocument>,
+    /// The sellers' services whose public offer the customer has accepted itself. To end such an agreement, list its
+    /// service here and omit it from the contract's `agreements`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreements: Vec<String>,
 }
 
 impl GrantsDocument {
     pub fn is_empty(&self) -> bool {
-        self.clauses.is_empty() && self.top_ups.is_empty() && self.invoiced.is_empty()
+        self.clauses.is_empty() && self.top_ups.is_empty() && self.invoiced.is_empty() && self.agreements.is_empty()
     }
 }
 

@@ -2,11 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::agreement::AgreementDocument;
 use super::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
 use super::grants::InvoicedDocument;
 use crate::base::refusal::{Reason, Refusal};
 
 impl ContractDocument {
+    /// Adds an agreement to a service's public offer as a grant, unless the service already has an agreement.
+    pub(crate) fn accept_offer(&mut self, service: &str) {
+        if self.agreements.iter().any(|agreement| agreement.service == service) {
+            return;
+        }
+        self.agreements.push(AgreementDocument { service: service.to_owned(), offer: None });
+        self.grants.agreements.retain(|listed| listed != service);
+        self.grants.agreements.push(service.to_owned());
+    }
+
+    /// Adds the offers that the customer accepted under the `previous` version, unless this one lists them as grants.
+    fn inherit_agreements(&mut self, previous: &ContractDocument) {
+        for AgreementDocument { service, .. } in &previous.agreements {
+            if previous.grants.agreements.contains(service) && !self.grants.agreements.contains(service) {
+                self.accept_offer(service);
+            }
+        }
+    }
+
     /// The clause with an id, if it is a grant.
     pub(crate) fn granted(&self, id: &str) -> Option<&ClauseDocument> {
         self.grants.clauses.iter().find(|own| *own == id).and_then(|_| self.clauses.iter().find(|own| own.id() == id))
@@ -59,6 +79,8 @@ impl ContractDocument {
         let listed: BTreeSet<String> = self.grants.top_ups.iter().map(|own| own.id.clone()).collect();
         self.grants.top_ups.extend(previous.grants.top_ups.iter().filter(|own| !listed.contains(&own.id)).cloned());
 
+        self.inherit_agreements(previous);
+
         let grant = |entry: &InvoicedDocument| (entry.clause.clone(), entry.top_up.clone());
         let listed = BTreeSet::from_iter(self.grants.invoiced.iter().map(grant));
         self.grants
@@ -89,6 +111,8 @@ impl ContractDocument {
 
     /// The contract without the parts that calls can change: plan subscriptions and grants.
     pub(crate) fn without_amendments(mut self) -> ContractDocument {
+        let accepted = &self.grants.agreements;
+        self.agreements.retain(|agreement| agreement.offer.is_some() || !accepted.contains(&agreement.service));
         let granted: BTreeSet<String> = std::mem::take(&mut self.grants).clauses.into_iter().collect();
         self.clauses.retain(|own| !granted.contains(own.id()));
         self.subscriptions.retain(|own| own.plan.is_none());
@@ -100,6 +124,7 @@ impl SubscriptionDocument {
     /// A list with changes of its own replaces the known one, but never loses a cancellation without naming a status.
     fn inherit_changes(&mut self, known: &SubscriptionDocument) {
         self.to = self.to.or(known.to);
+        self.parent = self.parent.take().or_else(|| known.parent.clone());
         let mut rest = known.changes.iter();
         if self.changes.iter().all(|listed| rest.any(|change| change == listed)) {
             self.changes.clone_from(&known.changes);

@@ -44,6 +44,8 @@ pub mod steps;
 mod subscribe;
 mod subscribe_plan;
 pub mod subscription;
+#[doc(hidden)]
+pub mod subscription_history;
 pub mod tax;
 pub mod terms;
 pub mod tiered_rate;

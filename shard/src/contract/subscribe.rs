@@ -55,7 +55,11 @@ impl Compiler<'_> {
         subscriptions
     }
 
-    fn subscription(&mut self, document: &SubscriptionDocument, path: &DocumentPath) -> Option<Subscription> {
+    pub(super) fn subscription(
+        &mut self,
+        document: &SubscriptionDocument,
+        path: &DocumentPath,
+    ) -> Option<Subscription> {
         let own = &document.id;
         let id = ClauseId::new(own).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
 

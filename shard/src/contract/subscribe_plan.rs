@@ -2,7 +2,7 @@
 
 use super::compile::Compiler;
 use super::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
-use super::subscription::{Change, PlanSubscription};
+use super::subscription::{Change, PlanSubscription, Subscription};
 use super::timeline::{Phase, timeline};
 use crate::base::calendar::Calendar;
 use crate::base::money::Quantity;
@@ -18,6 +18,9 @@ const ID_BYTES_MAX: usize = 100;
 
 /// One change a day for 27 years. A cancellation always has room.
 const CHANGES_MAX: usize = 10_000;
+
+/// Each add-on's timeline repeats that of its parent.
+const ADD_ONS_MAX: usize = 100;
 
 /// What one day of a timeline costs for each version of a plan, in steps.
 const EVENT_STEPS: usize = 20;
@@ -73,17 +76,39 @@ impl Compiler<'_> {
             trial_until: own.trial_until,
             changes,
             restarts: own.restarts.as_deref().map(Box::from),
+            parent: None,
         };
+        // An add-on's scheduled changes must not keep its parent from ending, so they are checked without it.
         self.check_course(own, &subscription, &path.key("changes"));
-        subscription
+        let parent = own.parent.as_ref().and_then(|parent| self.parent(id, parent, &path.key("parent")));
+        PlanSubscription { parent: parent.map(Box::new), ..subscription }
+    }
+
+    fn parent(&mut self, id: &str, parent: &str, path: &DocumentPath) -> Option<Subscription> {
+        let all = &self.document.subscriptions;
+        let add_ons = all.iter().filter(|other| other.parent.as_deref() == Some(parent)).count();
+        let (fault, help) = match all.iter().find(|other| other.id == parent && other.plan.is_some()) {
+            None => ("is not a plan subscription of this contract".to_owned(), "list it too, or correct the id"),
+            Some(found) if found.parent.is_some() => ("is itself an add-on".to_owned(), "name the main subscription"),
+            Some(_) if add_ons > ADD_ONS_MAX => {
+                (format!("has more than {ADD_ONS_MAX} add-ons"), "start the subscription without `parent`")
+            }
+            Some(found) => {
+                self.work.steps(all.len() + EVENT_STEPS * found.changes.len());
+                // Its own problems are reported where it is listed.
+                return self.document.read_subscription(found);
+            }
+        };
+        self.problems.error(path, format!("subscription {id} is an add-on to '{parent:.128}', which {fault}"), help);
+        None
     }
 
     /// Refuses on any other subscription what only one to a plan has.
     pub(super) fn check_no_plan(&mut self, own: &SubscriptionDocument, path: &DocumentPath) {
-        if own.seats.is_some() || own.trial_until.is_some() || !own.changes.is_empty() {
+        if own.seats.is_some() || own.trial_until.is_some() || own.parent.is_some() || !own.changes.is_empty() {
             let message = format!(
-                "subscription {} sets `seats`, `trial_until` or `changes`, which only a subscription to a plan \
-                 supports",
+                "subscription {} sets `seats`, `trial_until`, `parent` or `changes`, which only a subscription to a \
+                 plan supports",
                 own.id
             );
             self.problems.error(
@@ -114,11 +139,18 @@ impl Compiler<'_> {
 
         let (switches, cancels) =
             (own.plan.is_some() || own.seats.is_some(), own.status == Some(SubscriptionStatus::Cancelled));
-        if !switches && own.status.is_none() {
+        if !switches && own.status.is_none() && own.trial_until.is_none() {
             let message = format!("the change to subscription {id} on {} is empty", own.from.date());
-            self.problems.error(path, message, "set `plan`, `seats` or `status`");
+            self.problems.error(path, message, "set `plan`, `seats`, `status` or `trial_until`");
         }
-        if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
+        if own.at_period_end && !((cancels || switches) && matches!(own.settle, None | Some(Settle::Next))) {
+            let message = format!("this change to subscription {id} sets `at_period_end`, but does not wait for it");
+            let help = "use `at_period_end` only with a cancellation or a switch whose `settle` is `next` or omitted";
+            self.problems.error(&path.key("at_period_end"), message, help);
+        }
+        if let Some(until) = own.trial_until {
+            self.check_trial(id, own, until, path);
+        } else if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
             let help = "for a cancellation, set `settle` to `time` or `next`; to pause, resume or reinstate the \
                         subscription, remove `settle` (a pause is always prorated)";
             self.problems.error(
@@ -135,7 +167,26 @@ impl Compiler<'_> {
             Some(SubscriptionStatus::Reinstated) => (None, Some(false)),
             None => (None, None),
         };
-        Change { from: own.from, plan, seats, pauses, cancels, settle: own.settle }
+        let ChangeDocument { from, settle, trial_until, at_period_end, .. } = *own;
+        Change { from, plan, seats, pauses, cancels, settle, trial_until, at_period_end }
+    }
+
+    fn check_trial(&mut self, id: &str, change: &ChangeDocument, until: Timestamp, path: &DocumentPath) {
+        self.check_day(id, until, &path.key("trial_until"));
+        if until < change.from {
+            let (until, day) = (until.date(), change.from.date());
+            let message = format!("the trial of subscription {id} cannot end on {until} by a change dated {day}");
+            let help = format!("set `trial_until` to {day} or later, or backdate the change with `from`");
+            self.problems.error(&path.key("trial_until"), message, help);
+        }
+        if change.settle.is_some() {
+            let message = format!("this change to subscription {id} sets both `trial_until` and `settle`");
+            self.problems.error(
+                &path.key("settle"),
+                message,
+                "remove `settle`; a trial starts on the day of the change",
+            );
+        }
     }
 
     fn seats(&mut self, text: Option<&str>, path: &DocumentPath) -> Option<Quantity> {

@@ -74,6 +74,8 @@ pub struct PlanSubscription {
     pub changes: Vec<Change>,
     /// The id of the ended subscription that this one starts again.
     pub restarts: Option<Box<str>>,
+    /// The subscription that an add-on ends with.
+    pub parent: Option<Box<Subscription>>,
 }
 
 /// All that is asked of a subscription on one day.
@@ -87,6 +89,9 @@ pub struct Change {
     /// False: a cancellation is withdrawn.
     pub cancels: Option<bool>,
     pub settle: Option<Settle>,
+    pub trial_until: Option<Timestamp>,
+    /// It follows the renewal of this day, so a cancellation or a downgrade waits for the next one.
+    pub at_period_end: bool,
 }
 
 impl Change {
@@ -95,8 +100,12 @@ impl Change {
         let replaces = later.plan.is_some() || self.plan.is_none() && later.seats.is_some();
         let is_withdrawn = self.plan.is_none() && self.seats.is_none() && (later.cancels.is_some() || replaces);
         self.settle = later.settle.or(self.settle.filter(|_| !replaces && !is_withdrawn));
+        let switches = later.plan.is_some() || later.seats.is_some();
         self.plan = later.plan.or(self.plan.take());
         self.seats = later.seats.or(self.seats);
+        self.trial_until = later.trial_until.or(self.trial_until);
+        let decides = later.cancels == Some(true) || switches && self.cancels != Some(true);
+        self.at_period_end = later.at_period_end || self.at_period_end && !decides;
         (self.pauses, self.cancels) = (later.pauses.or(self.pauses), later.cancels.or(self.cancels));
     }
 }
@@ -105,8 +114,17 @@ impl Subscription {
     /// The id that calls and lists use.
     #[doc(hidden)]
     pub fn name(&self) -> &str {
-        let plan = if let SubscribedItem::Plan(plan) = &self.what { Some(plan) } else { None };
-        plan.and_then(|plan| plan.restarts.as_deref()).unwrap_or(self.id.as_str())
+        self.plan().and_then(|plan| plan.restarts.as_deref()).unwrap_or(self.id.as_str())
+    }
+
+    pub(crate) fn plan(&self) -> Option<&PlanSubscription> {
+        if let SubscribedItem::Plan(plan) = &self.what { Some(plan) } else { None }
+    }
+
+    /// Whether it is the subscription with this id, or one of its add-ons.
+    pub(crate) fn ends_with(&self, id: &str) -> bool {
+        let parent = self.plan().and_then(|plan| plan.parent.as_deref());
+        self.id.as_str() == id || parent.is_some_and(|parent| parent.id.as_str() == id)
     }
 
     /// The fee that it takes. A later catalogue may have dropped what an earlier one had; then there is none.

@@ -28,6 +28,18 @@ pub struct Phase<'c> {
     pub settle: Settle,
     /// It is paid for from this day on, as far as that lies in its first period. Only the difference reaches back.
     pub since: Timestamp,
+    /// The first day after the latest trial that has begun, or else the subscription's first day.
+    pub(crate) trial_end: Timestamp,
+}
+
+impl Phase<'_> {
+    /// A plan's term and its discounts count from its first paid day, which moves too unless it is before `day`.
+    fn move_trial_end(&mut self, day: Timestamp, until: Timestamp) {
+        self.trial_end = until;
+        if self.joined >= day {
+            self.joined = until;
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +72,23 @@ pub fn timeline<'c>(
 ) -> Vec<Phase<'c>> {
     let Some(mut walk) = Walk::begin(own, span, catalogue, calendar) else { return Vec::new() };
     let (mut phases, mut changes) = (Vec::<Phase<'c>>::new(), own.changes.iter().peekable());
-    let mut day = span.from;
+    let parent_end = own.parent.as_ref().and_then(|parent| {
+        let phases = timeline(parent.plan()?, &parent.span, catalogue, calendar);
+        Some(phases.last().map_or(span.from, |last| last.span.end()))
+    });
+    let (mut day, latest_end) = (span.from, span.end().min(parent_end.unwrap_or(Timestamp(i64::MAX))));
     while day < NEVER {
-        walk.step(day, changes.next_if(|change| change.from <= day));
-        let end = walk.end().min(span.end());
+        let change = changes.next_if(|change| change.from <= day);
+        let (mut renews, planned_end) = (walk.next_period(day) == day, walk.now.trial_end);
+        if let Some(until) = change.and_then(|change| change.trial_until) {
+            walk.set_trial_end(day, until);
+            let of_trial =
+                phases.iter_mut().rev().take_while(|phase| day <= planned_end && phase.trial_end == planned_end);
+            of_trial.for_each(|phase| phase.move_trial_end(day, walk.now.trial_end));
+            renews |= walk.next_period(day) == day;
+        }
+        walk.step(day, change, renews);
+        let end = walk.end().min(latest_end);
         let is_over = end <= day;
         if is_over || phases.last().is_none_or(|last| last.span.from != walk.now.span.from) {
             phases.last_mut().into_iter().for_each(|last| last.span.to = Some(day));
@@ -115,7 +140,6 @@ struct Walk<'w, 'c> {
     catalogue: &'c Catalogue,
     calendar: &'w Calendar,
     first_day: Timestamp,
-    trial_end: Timestamp,
     now: Phase<'c>,
     is_paused: bool,
     /// It takes effect with the next period.
@@ -138,21 +162,42 @@ impl<'w, 'c> Walk<'w, 'c> {
             joined: trial_end,
             settle: Settle::Time,
             since: first_day,
+            trial_end,
         };
         let waiting = Wish::default();
-        Some(Walk { catalogue, calendar, first_day, trial_end, now, is_paused: false, waiting, cancelled: NEVER })
+        Some(Walk { catalogue, calendar, first_day, now, is_paused: false, waiting, cancelled: NEVER })
+    }
+
+    /// Whether a trial runs on a day, or has its first paid day then.
+    fn is_trial(&self, day: Timestamp) -> bool {
+        day <= self.now.trial_end && self.now.trial_end > self.first_day
+    }
+
+    /// Starts, extends or shortens a trial on a day. A cancellation that waits for the trial's end moves with it.
+    fn set_trial_end(&mut self, day: Timestamp, until: Timestamp) {
+        if until <= day && !self.is_trial(day) {
+            return;
+        }
+        if self.is_trial(day) && self.cancelled == self.now.trial_end {
+            self.cancelled = until;
+        }
+        self.now.move_trial_end(day, until);
+        self.now.anchor = anchor_of(self.now.plan, until, self.calendar);
     }
 
     /// Lets a day begin: what waited for it, its change, and a new version of the plan.
-    fn step(&mut self, day: Timestamp, change: Option<&Change>) {
-        let renews = self.next_period(day) == day;
+    fn step(&mut self, day: Timestamp, change: Option<&Change>, mut renews: bool) {
         let mut wish = if renews { std::mem::take(&mut self.waiting) } else { Wish::default() };
+        if renews && change.is_some_and(|change| change.at_period_end) {
+            self.enter(day, std::mem::take(&mut wish), Settle::Time, true);
+            renews = false;
+        }
         let mut settle = Settle::Time;
         if let Some(change) = change {
             let versions = change.plan.as_ref().map(|name| self.catalogue.plan(name));
             let asked = Wish { versions: versions.filter(|own| !own.is_empty()), seats: change.seats };
             let chosen = change.settle.unwrap_or(if self.is_up(asked, day) { Settle::Time } else { Settle::Next });
-            let is_paid = self.now.status == PhaseStatus::Active && day > self.first_day;
+            let is_paid = self.now.status == PhaseStatus::Active && day > self.first_day && day >= self.now.trial_end;
             if chosen == Settle::Next && is_paid && !renews {
                 self.waiting = asked.or(self.waiting);
             } else {
@@ -163,14 +208,14 @@ impl<'w, 'c> Walk<'w, 'c> {
         }
         self.is_paused = change.and_then(|change| change.pauses).unwrap_or(self.is_paused);
         self.enter(day, wish, settle, renews);
-        if let Some((cancels, settle)) = change.and_then(|change| Some((change.cancels?, change.settle))) {
-            self.cancelled = if cancels { self.end_by_notice(day, settle.unwrap_or(Settle::Next)) } else { NEVER };
+        if let Some((change, cancels)) = change.and_then(|change| Some((change, change.cancels?))) {
+            self.cancelled = if cancels { self.end_by_notice(day, change) } else { NEVER };
         }
     }
 
     /// Begins a phase where anything is different from a day on.
     fn enter(&mut self, day: Timestamp, wish: Wish<'c>, settle: Settle, renews: bool) {
-        let status = match (self.is_paused, day < self.trial_end) {
+        let status = match (self.is_paused, day < self.now.trial_end) {
             (true, _) => PhaseStatus::Paused,
             (false, true) => PhaseStatus::Trial,
             (false, false) => PhaseStatus::Active,
@@ -186,7 +231,7 @@ impl<'w, 'c> Walk<'w, 'c> {
         // The periods go on where they can; the difference needs that, and `full` is for those that can begin anew.
         let begins_anew = settle == Settle::Full && plan.anchor == PlanAnchor::Start;
         let goes_on = (plan.anchor, plan.period) == (before.plan.anchor, before.plan.period) && !begins_anew;
-        let paid_day = day.max(self.trial_end);
+        let paid_day = day.max(before.trial_end);
         let anchor = if goes_on { before.anchor } else { anchor_of(plan, paid_day, self.calendar) };
         let (settle, since) = match settle {
             Settle::Difference if goes_on && status == PhaseStatus::Active => (settle, before.since),
@@ -194,7 +239,8 @@ impl<'w, 'c> Walk<'w, 'c> {
             _ => (Settle::Time, day),
         };
         let joined = if plan.name == before.plan.name { before.joined } else { paid_day };
-        self.now = Phase { span: Span { from: day, to: None }, plan, seats, status, anchor, joined, settle, since };
+        self.now =
+            Phase { span: Span { from: day, to: None }, plan, seats, status, anchor, joined, settle, since, ..before };
     }
 
     /// The version that a wish comes to on a day.
@@ -209,25 +255,32 @@ impl<'w, 'c> Walk<'w, 'c> {
         versions.filter(move |own| own.effective > plan.effective && own.audience != Audience::New)
     }
 
-    /// Whether a wish leads to longer periods, or to the same ones for no less money.
+    /// Whether a wish leads to longer periods, or to the same ones for no less money. Within one plan the seats decide,
+    /// because volume tiers can make more seats cost less.
     fn is_up(&self, wish: Wish<'c>, day: Timestamp) -> bool {
         let rank = |plan: &Plan, seats| (plan.period, plan.fees.iter().map(|own| yearly(own, seats)).sum::<I256>());
-        rank(self.plan_of(wish, day), wish.seats.unwrap_or(self.now.seats)) >= rank(self.now.plan, self.now.seats)
+        let (plan, seats) = (self.plan_of(wish, day), wish.seats.unwrap_or(self.now.seats));
+        let order = rank(plan, seats).cmp(&rank(self.now.plan, self.now.seats));
+        if order.is_ne() && plan.name == self.now.plan.name { seats > self.now.seats } else { order.is_ge() }
     }
 
     /// The first day, from one on, on which a paid period begins.
     fn next_period(&self, day: Timestamp) -> Timestamp {
-        if day <= self.trial_end && self.trial_end > self.first_day {
-            return self.trial_end;
+        if self.is_trial(day) {
+            return self.now.trial_end;
         }
         self.now.anchor.next(self.now.plan.period, day)
     }
 
     /// A trial needs no notice, and a pause has no period to wait for.
-    fn end_by_notice(&self, day: Timestamp, settle: Settle) -> Timestamp {
-        let is_trial = day <= self.trial_end && self.trial_end > self.first_day;
-        let earliest = if is_trial { day } else { days_after(day, self.now.plan.notice_days) };
-        if settle == Settle::Next && !self.is_paused { self.next_period(earliest) } else { earliest }
+    fn end_by_notice(&self, day: Timestamp, change: &Change) -> Timestamp {
+        let earliest = if self.is_trial(day) { day } else { days_after(day, self.now.plan.notice_days) };
+        match change.settle {
+            _ if self.is_paused => earliest,
+            _ if change.at_period_end => self.next_period(earliest.max(days_after(day, 1))),
+            None | Some(Settle::Next) => self.next_period(earliest),
+            Some(_) => earliest,
+        }
     }
 
     fn end(&self) -> Timestamp {
@@ -243,7 +296,7 @@ impl<'w, 'c> Walk<'w, 'c> {
             if own.audience == Audience::All { first } else { self.next_period(first) }
         });
         let waiting = (!self.waiting.is_empty()).then(|| self.next_period(tomorrow));
-        versions.chain(waiting).chain(Some(self.trial_end).filter(|end| *end > day)).min().unwrap_or(NEVER)
+        versions.chain(waiting).chain(Some(self.now.trial_end).filter(|end| *end > day)).min().unwrap_or(NEVER)
     }
 }
 

@@ -113,9 +113,15 @@ impl State {
 
             // Documents say who is billed and at what prices.
             Command::CreateCustomer { document, job } => self.create_customer(document, job, generation),
-            Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
+            Command::PutHierarchy { document, job } => self
+                .with_subscription_events(roots_of_command(command).first(), |state| {
+                    state.put_hierarchy(document, job, generation)
+                }),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
-            Command::PutContract { document, job } => self.put_contract(document, job, None),
+            Command::PutContract { document, job } => self
+                .with_subscription_events(roots_of_command(command).first(), |state| {
+                    state.put_contract(document, job, None)
+                }),
             Command::AmendContract { document, replaces, event } => {
                 let done = self.put_contract(document, "", Some(replaces))?;
                 if let Some(event) = event.as_deref().filter(|_| done != Done::Unchanged) {
@@ -129,7 +135,9 @@ impl State {
                 self.record_call(root, record, &done, effects);
                 Ok(done)
             }
-            Command::Offboard(request) => self.offboard(request, effects),
+            Command::Offboard(request) => {
+                self.with_subscription_events(Some(&request.root), |state| state.offboard(request, effects))
+            }
             Command::TakeOver(request) => self.take_over(request, generation),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::UpdateProfile { root, change } => self.update_profile(root, change),

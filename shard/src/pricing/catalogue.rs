@@ -22,6 +22,7 @@ use super::order::Stage;
 use super::pool::{FreePool, SplitBy};
 use super::rate::Ladder;
 use super::rounding::RoundingRule;
+use super::seat_tiers::SeatTier;
 use super::selector::Pattern;
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
@@ -185,13 +186,8 @@ pub struct PlanFee {
     pub fee: Fee,
     /// Where it is due for each seat: the seats that owe nothing.
     pub free_seats: Option<Quantity>,
-}
-
-impl PlanFee {
-    /// How many of it a subscription takes.
-    pub fn quantity(&self, seats: Quantity) -> Quantity {
-        self.free_seats.map_or(Quantity::ONE, |free| Quantity((seats.0 - free.0).max(0)))
-    }
+    /// Set if it is one tier of a fee.
+    pub(crate) tier: Option<SeatTier>,
 }
 
 /// Free units that come with a plan.
@@ -410,6 +406,8 @@ pub struct Catalogue {
     pub shared: Vec<super::shared_terms::SharedTerms>,
     pub waves: BTreeMap<crate::base::id::WaveName, super::document::WaveState>,
     pub sign_up: super::sign_up::SignUpDocument,
+    #[doc(hidden)]
+    pub self_service: super::self_service::SelfService,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,
     /// As the meters.

@@ -22,7 +22,6 @@ use super::order::{DEFAULT_ORDER, check_order};
 use super::pool::{FreePool, SplitBy};
 use super::rounding::RoundingRule;
 use super::selector::Pattern;
-use super::sign_up::BillingDay;
 use super::zones::{self, Zones};
 use crate::base::id::{AccountId, BadId, PriceId, SkuId, check_name};
 use crate::base::money::Quantity;
@@ -137,9 +136,7 @@ impl Compiler<'_> {
         e_invoice::check(document, &mut self.problems);
         ServiceDocument::check_all(&document.services, &self.top.key("services"), &mut self.problems);
         PaymentTerms::check_all(&document.terms, &self.top.key("terms"), &mut self.problems);
-        if let Some(Err(why)) = document.sign_up.day.as_deref().map(str::parse::<BillingDay>) {
-            self.problems.error(&self.top.key("sign_up").key("day"), why, BillingDay::HELP);
-        }
+        super::compile_self_service::check_sign_up(document, &self.top.key("sign_up"), &mut self.problems);
         let (mut prices, price_ids) = self.prices();
         let mut meters = self.meters()?;
         let mut skus = self.skus(&mut prices, &price_ids)?;
@@ -162,6 +159,7 @@ impl Compiler<'_> {
             shared: document.shared.clone(),
             waves: document.waves.clone(),
             sign_up: document.sign_up.clone(),
+            self_service: super::compile_self_service::compile(document, &mut self.problems),
             meters: Vec::new(),
             skus: Vec::new(),
             prices,

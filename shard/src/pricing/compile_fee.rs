@@ -11,7 +11,7 @@ use super::document_fee::{FeeDocument, FeeDue, FeePeriod, Prorate};
 use super::limits::FEE_MAX;
 use super::selector::Pattern;
 use crate::base::id::{MeterId, PriceId, SkuId, check_name};
-use crate::base::money::{Quantity, Rate};
+use crate::base::money::{Money, Quantity, Rate};
 
 impl Compiler<'_> {
     /// Reads the fees. Each stands among the meters, SKUs and prices behind all that the document declares, so that
@@ -35,16 +35,15 @@ impl Compiler<'_> {
                     "give the fee an `id` that no SKU has, because bills list fees and SKUs in the same column",
                 );
             }
-            if fee.per_seat || fee.free_seats.is_some() {
+            if fee.per_seat || fee.free_seats.is_some() || fee.model.is_some() || !fee.tiers.is_empty() {
                 let message = format!(
-                    "fee {} sets `per_seat` or `free_seats`, but these fields are allowed only on a plan's fees",
+                    "fee {} sets `per_seat`, `free_seats`, `model` or `tiers`, which only a plan's fees support",
                     fee.id
                 );
                 self.problems.error(
                     &path,
                     message,
-                    "move the fee to a plan, or remove `per_seat` and `free_seats` and set a `quantity` on the \
-                     subscription",
+                    "move the fee to a plan, or remove these fields and set a `quantity` on the subscription",
                 );
             }
             let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
@@ -81,7 +80,17 @@ impl Compiler<'_> {
         let id = self.read(SkuId::new(&fee.id), &path.key("id"))?;
         self.read(check_name("service", &fee.service), &path.key("service"))?;
         self.read(check_name("unit", &fee.unit), &path.key("unit"))?;
-        let amount = number(&fee.amount, "amount", FEE_MAX, &path.key("amount"), &mut self.problems);
+        if fee.amount.is_empty() && fee.tiers.is_empty() {
+            self.problems.error(
+                path,
+                format!("fee {} has no `amount`", fee.id),
+                "set `amount` to its price for one period",
+            );
+        }
+        let amount = match fee.amount.as_str() {
+            "" => Money::ZERO,
+            text => number(text, "amount", FEE_MAX, &path.key("amount"), &mut self.problems),
+        };
 
         // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::catalogue::{Allowance, Discount, DiscountSize, Plan, PlanFee, Price, PriceIndex, Sku, SkuIndex};
+use super::catalogue::{Allowance, Discount, DiscountSize, Fee, Plan, PlanFee, Price, PriceIndex, Sku, SkuIndex};
 use super::compile::{Compiler, Lists, PAIR_STEPS};
 use super::compile_ladder::{number, share_up_to, units};
 use super::document_fee::{FeeDocument, FeePeriod, Prorate};
@@ -14,6 +14,7 @@ use super::document_price::PriceDocument;
 use super::entitlements::cap::Entitlements;
 use super::limits::{CAP_MAX, FEE_QUANTITY_MAX, PLAN_DAYS_MAX, PLAN_PARTS_MAX, PLAN_PERIODS_MAX, PLANS_MAX};
 use super::order::Stage;
+use super::seat_tiers;
 use super::selector::Pattern;
 use crate::base::id::{ClauseId, PriceId};
 use crate::base::money::{Quantity, Rate};
@@ -199,7 +200,7 @@ impl Compiler<'_> {
         let name = self.read(PriceId::new(&plan.name), &path.key("name"))?;
         let (mut fees, mut allowances, mut discounts) = (Vec::new(), Vec::new(), Vec::new());
         for (index, own) in plan.fees.iter().enumerate().take(PLAN_PARTS_MAX) {
-            fees.extend(self.plan_fee(&name, own, &path.key("fees").index(index), lists));
+            fees.extend(self.plan_fee(&name, own, &path.key("fees").index(index), lists).unwrap_or_default());
         }
         for (index, own) in plan.allowances.iter().enumerate().take(PLAN_PARTS_MAX) {
             allowances.extend(self.allowance(&name, own, &skus, &path.key("allowances").index(index), lists));
@@ -259,13 +260,14 @@ impl Compiler<'_> {
         Some(entitlements)
     }
 
+    /// The fee, or one fee for each of its tiers.
     fn plan_fee(
         &mut self,
         plan: &PriceId,
         own: &FeeDocument,
         path: &DocumentPath,
         lists: &mut Lists<'_>,
-    ) -> Option<PlanFee> {
+    ) -> Option<Vec<PlanFee>> {
         let free_seats = own.free_seats.as_ref().map_or(Quantity::ZERO, |text| {
             number(text, "free_seats", FEE_QUANTITY_MAX, &path.key("free_seats"), &mut self.problems)
         });
@@ -285,7 +287,26 @@ impl Compiler<'_> {
         }
         let fee = self.add_fee(&named, path, lists.meters, lists.skus, lists.prices)?;
         let sku = lists.skus[fee.sku.0 as usize].id.clone();
-        Some(PlanFee { id: own.id.as_str().into(), sku, fee, free_seats: own.per_seat.then_some(free_seats) })
+        let whole = PlanFee {
+            id: own.id.as_str().into(),
+            sku,
+            fee,
+            free_seats: own.per_seat.then_some(free_seats),
+            tier: None,
+        };
+        let tiers = seat_tiers::compile(own, path, &mut self.problems);
+        if tiers.is_empty() {
+            return Some(vec![whole]);
+        }
+
+        // No fee's id has a line break, so a tier cannot be mistaken for another fee.
+        let of_tier = |(index, (tier, amount))| PlanFee {
+            id: if index == 0 { whole.id.clone() } else { format!("{}\n{index}", own.id).into() },
+            fee: Fee { amount, ..whole.fee.clone() },
+            tier: Some(tier),
+            ..whole.clone()
+        };
+        Some(tiers.into_iter().enumerate().map(of_tier).collect())
     }
 
     pub(super) fn allowance(

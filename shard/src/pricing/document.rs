@@ -12,6 +12,7 @@ use super::document_pool::FreePoolDocument;
 use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
+use super::self_service::SelfServiceDocument;
 use super::shared_terms::SharedTerms;
 use super::sign_up::SignUpDocument;
 use crate::base::id::{AccountId, CatalogueName, Currency, WaveName};
@@ -104,6 +105,9 @@ pub struct CatalogueDocument {
     /// The defaults for sign-ups and imports. Those of the newest catalogue version apply.
     #[serde(default, skip_serializing_if = "is_default")]
     pub sign_up: SignUpDocument,
+    /// The changes that customers can make on their own page. Those of the newest catalogue version apply.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub self_service: SelfServiceDocument,
 }
 
 /// Whether the customers of a migration wave get real bills.

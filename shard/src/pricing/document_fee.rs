@@ -21,7 +21,9 @@ pub struct FeeDocument {
     /// `per_seat` is true.
     #[serde(default = "one_fee", skip_serializing_if = "is_one_fee")]
     pub unit: String,
-    /// The price of one unit for one whole period, as a decimal in the catalogue's currency.
+    /// The price of one unit for one whole period, as a decimal in the catalogue's currency. Required unless the fee
+    /// has `tiers`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub amount: String,
     /// How often the fee is charged. Periods are aligned with the customer's billing calendar. In a plan with `anchor:
     /// start`, they are counted from the subscription's first paid day instead.
@@ -40,9 +42,41 @@ pub struct FeeDocument {
     /// false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_seat: bool,
+    /// How the seats are priced by `tiers`. Required with `tiers`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<SeatModel>,
+    /// Up to 20 seat prices that depend on the number of seats, in place of `amount`. Requires `per_seat: true`, and
+    /// cannot be combined with `free_seats` or `prorate: none`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tiers: Vec<SeatTierDocument>,
     /// The number of seats that are not charged. Requires `per_seat: true`. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_seats: Option<String>,
+}
+
+/// How the tiers of a per-seat fee apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum SeatModel {
+    /// Each seat costs the amount of the tier that it falls in.
+    Graduated,
+    /// All seats cost the amount of the tier that the total number of seats falls in.
+    Volume,
+}
+
+/// One tier of a per-seat fee. The tier starts where the previous tier ends, or at zero if it is the first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SeatTierDocument {
+    /// The last seat of the tier. Omit it on the last tier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub up_to: Option<String>,
+    /// The price of one seat for one whole period.
+    pub amount: String,
 }
 
 /// How often a fee is charged or an allowance is granted. Periods are aligned with the customer's billing calendar,

@@ -7,7 +7,7 @@ use ethnum::I256;
 
 use super::active::Span;
 use super::anchor::Anchor;
-use super::catalogue::Fee;
+use super::catalogue::{Fee, PlanFee};
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use crate::base::calendar::Calendar;
 use crate::base::money::{Money, Quantity, Rate, SCALE};
@@ -239,6 +239,17 @@ impl Fee {
         let product = I256::from(self.amount.0) * I256::from(quantity.0) * I256::from(active);
         let amount = divide(product, I256::from(power_of_ten(SCALE)) * I256::from(whole), Rounding::HalfUp);
         i128::try_from(amount).ok().map(Money)
+    }
+}
+
+impl PlanFee {
+    /// How many of it a subscription takes.
+    pub fn quantity(&self, seats: Quantity) -> Quantity {
+        match (self.tier, self.free_seats) {
+            (Some(tier), _) => tier.charged(seats),
+            (None, Some(free)) => Quantity((seats.0 - free.0).max(0)),
+            (None, None) => Quantity::ONE,
+        }
     }
 }
 

@@ -23,6 +23,7 @@ impl Fingerprint {
             source: _,
             waves: _,
             sign_up: _,
+            self_service: _,
             skus,
             prices,
             services,

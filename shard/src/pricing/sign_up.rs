@@ -20,6 +20,10 @@ pub struct SignUpDocument {
     /// If true, the plan's fees in advance are invoiced on the day they are due. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
+    /// The services that prepaid credit pays for, if a customer's first top-up opens its prepayment. By default, the
+    /// credit pays for all charges, including plan fees.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prepaid_services: Vec<String>,
 }
 
 /// The day on which a new customer's cycles start.

@@ -2,6 +2,7 @@
 
 mod bursts;
 mod contract_years;
+mod costs;
 mod folds;
 mod histories;
 mod papers;

@@ -3,7 +3,7 @@
 //!
 //! `RECKONER_BILLS=10000` runs more; `RECKONER_FOCUS=DIR` keeps their datasets for a validator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ use reckoner_render::invoice::issued::{Invoice, Seller, kind_of};
 use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_render::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::party::InvoiceLayout;
 use reckoner_shard::billing::bill::{BillBody, LineKind, drawn};
 use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::kind::Refund;
@@ -31,6 +32,9 @@ fn every_paper_comes_to_the_payable() {
         (std::env::var("RECKONER_FOCUS").ok(), [Dataset::CostAndUsage, Dataset::InvoiceDetail, Dataset::Hledger]);
     let mut seller = Seller::default();
     seller.issuer.name = "Example".to_owned();
+    let mut compact = Seller::default();
+    compact.issuer.layout = InvoiceLayout::Compact;
+    let compact = Arc::new(compact);
     let (seller, mut files, mut totals, mut met) = (Arc::new(seller), BTreeMap::new(), Totals::default(), Vec::new());
 
     for (number, (body, refunded)) in (0..).flat_map(with_refunded).take(count).enumerate() {
@@ -47,6 +51,7 @@ fn every_paper_comes_to_the_payable() {
                 files.entry(dataset).or_insert_with(Vec::new).extend(piece.into_bytes());
             }
         }
+        check_compact_layout(invoice, &compact);
     }
 
     use LineKind::{Credit, Discount, Fee, Prepaid, Shortfall, Tax, TrueUp};
@@ -200,6 +205,21 @@ fn check_invoice_lines(invoice: &Invoice) {
         assert_eq!(tax.amount.0, sign * sum.amount.0);
         assert!((tax.base.0 - sign * sum.base.0).abs() <= 2 * unit, "{itemized:#?} {sums:#?}");
     }
+}
+
+/// The compact layout has the same totals, and at most one line of credits for each set of tax rates.
+fn check_compact_layout(invoice: Invoice, compact: &Arc<Seller>) {
+    let detailed = ItemizedInvoice::of(&invoice).unwrap();
+    let invoice = Invoice { seller: compact.clone(), ..invoice };
+    check_invoice_lines(&invoice);
+    let merged = ItemizedInvoice::of(&invoice).unwrap();
+    let totals = |itemized: &ItemizedInvoice| (itemized.net, itemized.tax, itemized.rounding, itemized.payable);
+    assert_eq!((totals(&merged), &merged.taxes), (totals(&detailed), &detailed.taxes), "{merged:#?}");
+
+    let mut credits = merged.lines.iter().filter(|line| line.name == "Credits applied");
+    let mut taxes = BTreeSet::new();
+    assert!(credits.all(|line| taxes.insert(&line.taxes)), "{merged:#?}");
+    assert_eq!(html::page(&invoice).unwrap().matches("<tr><td>").count(), merged.lines.len());
 }
 
 fn check_piece(invoice: &Invoice, dataset: Dataset, piece: &Piece) {

@@ -1,6 +1,6 @@
 //! Sign-ups, usage, restated totals, late usage, closes and voids, and the amounts that they must add up to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::client::Client;
 use reckoner_client::intake::totals::TotalList;
-use reckoner_client::proto::{BillSummary, CreateCustomerRequest, RefundRequest, VoidRequest};
+use reckoner_client::proto::{BillSummary, CreateCustomerRequest, ListEventsRequest, RefundRequest, VoidRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::command::Verdict;
@@ -196,6 +196,19 @@ impl BillingClerk {
         numbers.sort_unstable();
         if !numbers.iter().copied().eq((1..=numbers.len()).map(Some)) {
             return Err(format!("the invoice numbers have a gap or a repeat: {numbers:?}").into());
+        }
+        try_join_all(self.fees.keys().map(|customer| self.check_events(customer))).await.map(drop)
+    }
+
+    /// A subscription starts once, and no failover repeats a renewal.
+    async fn check_events(&self, customer: &AccountId) -> turmoil::Result {
+        let types = ["subscription.started", "subscription.renewed"].map(str::to_owned).into();
+        let request = ListEventsRequest { customer: customer.to_string(), types, ..Default::default() };
+        let events = self.client.list_events(request).await?.events;
+        let starts = events.iter().filter(|event| event.r#type == "subscription.started").count();
+        let texts = BTreeSet::from_iter(events.iter().map(|event| &event.text));
+        if starts != usize::from(customer.as_str() != ENTERPRISE) || texts.len() != events.len() {
+            return Err(format!("{customer} has {} subscription events: {texts:?}", events.len()).into());
         }
         Ok(())
     }

@@ -243,7 +243,7 @@ fn show(tokens: &[Token], out: &Out) {
         let end = token.expires_at_ns.map_or("never".to_owned(), |at| Timestamp(at).date().to_string());
         vec![token.name.clone(), token.id.clone(), roles.join(" "), only.join(" "), end]
     };
-    out.table(&["name", "id", "roles", "only", "ends"], &[], tokens.iter().map(row).collect());
+    out.table(&["name", "id", "roles", "limited to", "expires"], &[], tokens.iter().map(row).collect());
 }
 
 /// Runs `audit ...`.

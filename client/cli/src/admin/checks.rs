@@ -146,7 +146,7 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
                 plain(&own.check.silent),
             ]
         });
-        out.table(&["shard", "entry", "replicas are", "equal on", "different on", "silent"], &[0, 1], rows.collect());
+        out.table(&["shard", "entry", "result", "equal on", "different on", "no reply from"], &[0, 1], rows.collect());
     }
 
     // Inconclusive checks fail the command, but a difference takes precedence in the exit code.

@@ -166,7 +166,7 @@ async fn show(mode: &ApplyMode, reply: proto::PlanReply, client: &Client, out: &
             vec![own.shard.to_string(), plain(&own.from), plain(&own.to), bytes]
         });
         if !plan.moves.is_empty() {
-            out.table(&["shard", "replicas now", "replicas then", "bytes each"], &[3], rows.collect());
+            out.table(&["shard", "replicas now", "replicas after", "bytes each"], &[3], rows.collect());
         }
         plan.risks.iter().for_each(|risk| out.warn(risk));
     }
@@ -256,7 +256,7 @@ pub fn node_table(nodes: Vec<NodeRow>, out: &Out) {
             leads.join(" "),
         ]
     });
-    let header = ["node", "address", "state", "reachable", "version", "clock", "replicas", "leads"];
+    let header = ["node", "address", "state", "reachable", "version", "clock", "replicas", "leader of"];
     out.table(&header, &[5, 6], nodes.collect());
 }
 

@@ -69,7 +69,10 @@ pub async fn run(command: AllowanceCommand, globals: &Globals, out: &Out) -> Res
 fn print_allowance(reply: AllowanceReply, out: &Out) {
     out.line(&format!("cycle {}", reply.cycle));
     for plan in &reply.plans {
-        out.line(&format!("subscription {}: plan {}, {}", plan.subscription, plan.plan, plan.status));
+        let dates =
+            [("renews", &plan.renews_on), ("ends", &plan.ends_on)].into_iter().filter(|(_, day)| !day.is_empty());
+        let dates: String = dates.map(|(verb, day)| format!(", {verb} on {day}")).collect();
+        out.line(&format!("subscription {}: plan {}, {}{dates}", plan.subscription, plan.plan, plan.status));
     }
     for (name, value) in serde_json::from_str::<Map<String, Value>>(&reply.features).unwrap_or_default() {
         out.line(&format!("feature {name}: {value}"));
@@ -89,5 +92,5 @@ fn print_balances(rows: Vec<AllowanceRow>, out: &Out) {
         return out.say("no balances");
     }
     let cells = |row: AllowanceRow| vec![row.kind, row.id, row.granted, row.left.unwrap_or_default(), row.unit];
-    out.table(&["kind", "id", "granted", "left", "unit"], &[2, 3], rows.into_iter().map(cells).collect());
+    out.table(&["kind", "id", "granted", "remaining", "unit"], &[2, 3], rows.into_iter().map(cells).collect());
 }

@@ -187,7 +187,7 @@ fn show(built: &ImportedCatalogue, out: &Out) {
         .map(|note| vec![word(note.what).to_owned(), note.file.clone(), note.location.clone(), note.message.clone()])
         .collect();
     if !notes.is_empty() {
-        out.table(&["what", "file", "location", "why"], &[], notes);
+        out.table(&["outcome", "file", "location", "reason"], &[], notes);
     }
     if built.notes.len() > NOTES_SHOWN {
         out.say(&format!("and {} more; use -o json to list them all", built.notes.len() - NOTES_SHOWN));

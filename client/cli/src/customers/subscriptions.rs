@@ -3,7 +3,10 @@
 use clap::{Args, Subcommand};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{SubscriptionPhase, SubscriptionReply, SubscriptionRequest};
+use reckoner_sdk::proto::{
+    ListSubscriptionsReply, SubscriptionPhase, SubscriptionReply, SubscriptionRequest, SubscriptionRequestV2,
+    SubscriptionSummary,
+};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::contract::document::ContractDocument;
 use serde_json::{Value, json};
@@ -14,7 +17,7 @@ use crate::{Exit, Globals};
 /// The verbs of `subscriptions`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SubscriptionsCommand {
-    /// List a customer's subscriptions, with the plan, seats and status of each period
+    /// List a customer's subscriptions, with their status and renewal date
     List {
         /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
@@ -23,6 +26,9 @@ pub enum SubscriptionsCommand {
         /// file
         #[arg(long)]
         yaml: bool,
+        /// List the past, current and future phases instead, each with its plan, seats and status
+        #[arg(long, conflicts_with = "yaml")]
+        phases: bool,
     },
     /// Subscribe a customer to a plan
     Start {
@@ -42,17 +48,23 @@ pub enum SubscriptionsCommand {
         /// Issue a separate bill for one-time fees and prepaid fees on the day they are due
         #[arg(long)]
         at_once: bool,
+        /// Start an add-on, which ends when the subscription with this ID ends. Give the add-on its own --id
+        #[arg(long, value_name = "ID")]
+        parent: Option<String>,
     },
-    /// Change a subscription's plan or number of seats
+    /// Change a subscription's plan, number of seats or trial
     Change {
         /// Name of the new plan
-        #[arg(required_unless_present = "seats")]
+        #[arg(required_unless_present_any = ["seats", "trial_until"])]
         plan: Option<String>,
         #[command(flatten)]
         common: Common,
         /// New number of seats
         #[arg(long, value_name = "NUMBER")]
         seats: Option<String>,
+        /// First paid day, or `now`. Starts a trial, or extends or shortens the running one
+        #[arg(long, value_name = "DAY", conflicts_with = "settle")]
+        trial_until: Option<String>,
         /// How to prorate the change. `time` charges each plan for the days it was active. `difference` charges the
         /// whole period at the new plan's price. `full` starts a new period, with no credit for the old plan. `next`
         /// delays the change until the next period. Defaults to `time` for an upgrade and `next` for a downgrade
@@ -106,19 +118,19 @@ pub struct Common {
 pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     use SubscriptionsCommand::{Cancel, Change, End, List, Pause, Reinstate, Resume, Start};
     let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
-    let plain = SubscriptionRequest::default();
+    let (plain, mut parent_id) = (SubscriptionRequest::default(), None);
     let (action, common, own) = match command {
-        List { customer, yaml: true } => return as_written(&client, &customer, out).await,
-        List { customer, yaml: false } => return list(&client, &customer, out).await,
-        Start { plan, common, seats, account, trial_until, at_once } => {
+        List { customer, yaml: true, .. } => return as_written(&client, &customer, out).await,
+        List { customer, phases, .. } => return list(&client, &customer, phases, out).await,
+        Start { plan, common, seats, account, trial_until, at_once, parent } => {
+            parent_id = parent;
             let (seats, account, trial_until) = (text(seats), text(account), text(trial_until));
             ("start", common, SubscriptionRequest { plan, seats, account, trial_until, at_once, ..plain })
         }
-        Change { plan, common, seats, settle } => (
-            "change",
-            common,
-            SubscriptionRequest { plan: text(plan), seats: text(seats), settle: text(settle), ..plain },
-        ),
+        Change { plan, common, seats, trial_until, settle } => {
+            let [plan, seats, trial_until, settle] = [plan, seats, trial_until, settle].map(text);
+            ("change", common, SubscriptionRequest { plan, seats, trial_until, settle, ..plain })
+        }
         Pause(common) => ("pause", common, plain),
         Resume(common) => ("resume", common, plain),
         Cancel { common, settle } => ("cancel", common, SubscriptionRequest { settle: text(settle), ..plain }),
@@ -129,7 +141,9 @@ pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) ->
     let (action, from, expect) = (action.to_owned(), text(from), text(expect));
     let request =
         SubscriptionRequest { customer: customer.to_string(), id, action, from, expect, dry_run, after_payment, ..own };
-    show(&client.change_subscription(&customer, request).await?, out);
+    let mut request = SubscriptionRequestV2::from(request);
+    request.parent = text(parent_id);
+    show(&client.change_subscription_v2(request).await?, out);
     Ok(Exit::Ok)
 }
 
@@ -145,16 +159,17 @@ fn show(reply: &SubscriptionReply, out: &Out) {
         phases,
         warnings,
         usage_due,
+        subscription,
     } = reply;
     warnings.iter().for_each(|warning| out.warn(warning));
     if out.is_json() {
         return out.json(&json!({
             "verdict": verdict, "effective": effective, "due": due, "currency": currency, "cycle": cycle,
             "estimate_before": estimate_before, "estimate_after": estimate_after, "phases": rows(phases),
-            "usage_due": usage_due,
+            "usage_due": usage_due, "subscription": subscription.as_ref().map(summary_json),
         }));
     }
-    table(phases, out);
+    summary_table(subscription.as_slice(), out);
     if verdict == "same" {
         return out.line("the subscription is already in that state; nothing was changed");
     }
@@ -166,12 +181,18 @@ fn show(reply: &SubscriptionReply, out: &Out) {
     }
 }
 
-async fn list(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, Error> {
-    let phases = client.subscriptions(customer).await?;
-    match (out.is_json(), phases.is_empty()) {
-        (true, _) => out.json(&json!({ "customer": customer, "phases": rows(&phases) })),
-        (false, true) => out.say(&format!("{customer} has no subscriptions")),
-        (false, false) => table(&phases, out),
+async fn list(client: &Client, customer: &AccountId, as_phases: bool, out: &Out) -> Result<Exit, Error> {
+    let ListSubscriptionsReply { phases, subscriptions } = client.list_subscriptions(customer).await?;
+    if out.is_json() {
+        let subscriptions = Vec::from_iter(subscriptions.iter().map(summary_json));
+        out.json(&json!({ "customer": customer, "phases": rows(&phases), "subscriptions": subscriptions }));
+    } else if phases.is_empty() && subscriptions.is_empty() {
+        out.say(&format!("{customer} has no subscriptions"));
+    } else if as_phases || subscriptions.is_empty() {
+        // A node of an older release sends only phases.
+        out.table(&HEADER, &[4], phases.iter().map(cells).collect());
+    } else {
+        summary_table(&subscriptions, out);
     }
     Ok(Exit::Ok)
 }
@@ -197,8 +218,49 @@ fn cells(phase: &SubscriptionPhase) -> Vec<String> {
     vec![id, account, plan, version, seats, status, from, to]
 }
 
-fn table(phases: &[SubscriptionPhase], out: &Out) {
-    out.table(&HEADER, &[4], phases.iter().map(cells).collect());
+fn summary_table(summaries: &[SubscriptionSummary], out: &Out) {
+    let row = |summary: &SubscriptionSummary| {
+        let SubscriptionSummary { id, account, plan, seats, status, started_on, renews_on, ends_on, .. } =
+            summary.clone();
+        let amount = if renews_on.is_empty() {
+            String::new()
+        } else {
+            format!("{} {}", summary.renewal_amount, summary.currency)
+        };
+        vec![id, account, plan, seats, status, started_on, renews_on, amount, ends_on]
+    };
+    let header = ["id", "account", "plan", "seats", "status", "started", "renews", "amount", "ends"];
+    out.table(&header, &[3, 7], summaries.iter().map(row).collect());
+    for SubscriptionSummary { id, parent, next_plan, next_seats, changes_on, .. } in summaries {
+        if !parent.is_empty() {
+            out.line(&format!("{id} is an add-on to {parent}"));
+        }
+        if !changes_on.is_empty() {
+            out.line(&format!("{id} changes on {changes_on}: plan {next_plan}, seats {next_seats}"));
+        }
+    }
+}
+
+fn summary_json(summary: &SubscriptionSummary) -> Value {
+    let fields = [
+        ("id", &summary.id),
+        ("account", &summary.account),
+        ("plan", &summary.plan),
+        ("seats", &summary.seats),
+        ("status", &summary.status),
+        ("started_on", &summary.started_on),
+        ("trial_until", &summary.trial_until),
+        ("period_start", &summary.period_start),
+        ("renews_on", &summary.renews_on),
+        ("renewal_amount", &summary.renewal_amount),
+        ("currency", &summary.currency),
+        ("ends_on", &summary.ends_on),
+        ("next_plan", &summary.next_plan),
+        ("next_seats", &summary.next_seats),
+        ("changes_on", &summary.changes_on),
+        ("parent", &summary.parent),
+    ];
+    fields.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, value.as_str())).collect()
 }
 
 fn rows(phases: &[SubscriptionPhase]) -> Vec<Value> {

@@ -122,7 +122,7 @@ pub async fn run(
         return Ok(Exit::Ok);
     }
 
-    for (name, rows) in [("made by", made_by), ("account", accounts), ("payer", payers)] {
+    for (name, rows) in [("source", made_by), ("account", accounts), ("payer", payers)] {
         let rows = rows.into_iter().map(|row| {
             let sign = if row.difference > Money::ZERO { "+" } else { "" };
             let difference = format!("{sign}{}", row.difference.digits(currency));

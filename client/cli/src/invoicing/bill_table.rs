@@ -13,7 +13,7 @@ use reckoner_shard::billing::view::{BalanceView, BillView, LineView, MadeBy, Sum
 use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
 
-use crate::output::Out;
+use crate::output::{Out, kind_label};
 
 /// What the rows of a bill's table are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -83,7 +83,7 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
     let number = match (envelope.kind.as_str(), envelope.number.as_str()) {
         (_, "") => String::new(),
         ("" | "anniversary", number) => format!(" {number}"),
-        (kind, number) => format!(" {kind} {number}"),
+        (kind, number) => format!(" {} {number}", kind_label(kind)),
     };
     let number = match envelope.invoice_number.as_str() {
         "" => number,
@@ -208,7 +208,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     out.line("");
 }
 
-const LINE_HEADER: [&str; 8] = ["line", "account", "sku", "quantity", "unit", "rate", "amount", "by"];
+const LINE_HEADER: [&str; 8] = ["line", "account", "sku", "quantity", "unit", "rate", "amount", "source"];
 const LINE_NUMBERS: [usize; 4] = [0, 3, 5, 6];
 
 fn line_cells(line: &LineView, currency: Currency) -> Vec<String> {

@@ -5,7 +5,7 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
-use crate::output::Out;
+use crate::output::{Out, kind_label};
 
 #[derive(Serialize)]
 pub(crate) struct SummaryRow {
@@ -61,7 +61,7 @@ pub(crate) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
             row.number,
             row.payer,
             row.cycle,
-            row.kind,
+            kind_label(&row.kind).to_owned(),
             row.status,
             row.payable,
             row.currency,

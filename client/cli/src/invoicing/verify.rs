@@ -113,7 +113,7 @@ pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
             if verdict.equal { "equal".to_owned() } else { format!("{} fields differ", verdict.changes.len()) };
         vec![verdict.number.clone(), verdict.payer.to_string(), result]
     });
-    out.table(&["number", "payer", "computed again"], &[], rows.collect());
+    out.table(&["number", "payer", "recomputed"], &[], rows.collect());
     for verdict in bills.iter().filter(|verdict| !verdict.equal) {
         out.line(&format!("{}, from the file to what was computed:", verdict.payer));
         for change in verdict.changes.iter().take(CHANGES_SHOWN) {

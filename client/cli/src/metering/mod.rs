@@ -2,6 +2,7 @@
 
 mod checked_records;
 pub mod consume;
+pub mod costs;
 mod dry_run;
 mod file_marks;
 pub(super) mod problems;

@@ -105,7 +105,7 @@ impl PushOutcome {
             });
         } else {
             let row = [records, totals.accepted, totals.late, totals.duplicate, totals.refused, unreadable];
-            let header = ["records", "accepted", "late", "duplicate", "refused", "unreadable"];
+            let header = ["records", "accepted", "late", "duplicate", "rejected", "unreadable"];
             out.table(&header, &[0, 1, 2, 3, 4, 5], vec![row.iter().map(u64::to_string).collect()]);
         }
 

@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::consume::arguments::ConsumeArguments;
+use super::costs::{self, CostsArguments};
 use super::push;
 use super::push_arguments::PushArguments;
 use crate::Exit;
@@ -28,6 +29,8 @@ pub enum UsageCommand {
     Get(GetArguments),
     /// Read CloudEvents or JSON usage records from a Kafka topic, and count each once. Runs until it is stopped
     Consume(Box<ConsumeArguments>),
+    /// Show what a customer's usage costs, by day and by dimensions such as a model or an API key
+    Costs(CostsArguments),
 }
 
 /// Arguments of `usage get`.
@@ -49,6 +52,7 @@ pub async fn run(command: UsageCommand, globals: &Globals, out: &Out) -> Result<
     match command {
         UsageCommand::Push(arguments) => push::push(&arguments, globals, out).await,
         UsageCommand::Get(arguments) => get(&arguments, globals, out).await,
+        UsageCommand::Costs(arguments) => costs::run(arguments, globals, out).await,
         #[cfg(feature = "kafka")]
         UsageCommand::Consume(arguments) => super::consume::command::run(*arguments, globals, out).await,
         #[cfg(not(feature = "kafka"))]

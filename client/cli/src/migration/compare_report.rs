@@ -137,7 +137,7 @@ impl<'a> Report<'a> {
             ];
             names.into_iter().chain(amounts).collect()
         });
-        let header = ["customer", "verdict", "findings", "currency", "theirs", "ours", "difference"];
+        let header = ["customer", "verdict", "findings", "currency", "legacy", "reckoner", "difference"];
         out.table(&header, &[2, 4, 5, 6], rows.collect());
     }
 }

@@ -242,5 +242,5 @@ fn table(entries: &[BankEntry], out: &Out) {
         let BankEntry { id, day, amount, currency, text, state, placed } = entry.clone();
         vec![id, day, format!("{amount} {currency}"), if placed.is_empty() { state } else { placed }, text]
     };
-    out.folded_table(&["entry", "day", "amount", "placed", "text"], &[2], entries.iter().map(row).collect());
+    out.folded_table(&["entry", "day", "amount", "matched to", "text"], &[2], entries.iter().map(row).collect());
 }

@@ -97,7 +97,7 @@ fn show(reply: EndpointsReply, out: &Out) {
     let row = |Endpoint { name, url, types, customer, state, round, .. }| {
         vec![name, state, round.to_string(), customer, types.join(" "), url]
     };
-    let header = ["endpoint", "state", "round", "customer", "types", "url"];
+    let header = ["endpoint", "state", "secret version", "customer", "types", "url"];
     match (out.is_json(), reply.endpoints.is_empty()) {
         (true, _) => out.json(&reply),
         (false, true) => out.say("no webhook endpoints"),

@@ -11,11 +11,12 @@ use reckoner_sdk::proto::{
     PutHoldRequest, SetPayerRequest,
 };
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::payment_terms::CLEAR;
 
 use super::payers_import;
 use crate::Exit;
 use crate::Globals;
-use crate::output::Out;
+use crate::output::{Out, kind_label};
 
 /// The latest payments that are shown although they have ended.
 const RECENT_PAYMENTS: usize = 5;
@@ -173,7 +174,7 @@ fn payments<'p>(all: impl Iterator<Item = &'p Payment>, out: &Out) {
     let row = |own: &Payment| {
         vec![own.id.clone(), own.day.clone(), signed_amount(own), full_state(own), own.covers.join(" ")]
     };
-    section(&["payment", "day", "amount", "state", "for"], &[2], all.map(row), out);
+    section(&["payment", "day", "amount", "state", "applied to"], &[2], all.map(row), out);
 }
 
 /// A payment's amount with its currency; money that goes is below zero.
@@ -198,7 +199,7 @@ fn show_books(payers: Vec<Payer>, all: bool, out: &Out) {
 
         let items = payer.items.into_iter().filter(|item| all || !matches!(&*item.state, "settled" | "written_off"));
         let row = |Item { name, kind, currency, amount, open, due, state, .. }| {
-            vec![name, kind, format!("{amount} {currency}"), open, due, state]
+            vec![name, kind_label(&kind).to_owned(), format!("{amount} {currency}"), open, due, state]
         };
         section(&["item", "kind", "amount", "open", "due", "state"], &[2, 3], items.map(row), out);
 
@@ -213,19 +214,20 @@ fn show_books(payers: Vec<Payer>, all: bool, out: &Out) {
             vec![name, kind, state, iban, holder, mandate]
         };
         let instruments = payer.instruments.into_iter().map(row);
-        section(&["instrument", "kind", "state", "iban", "holder", "mandate"], &[], instruments, out);
+        section(&["payment method", "kind", "state", "iban", "holder", "mandate"], &[], instruments, out);
 
         let row = |Hold { name, by, reason, until }| vec![name, until, by, reason];
-        section(&["hold", "until", "by", "reason"], &[], payer.holds.into_iter().map(row), out);
+        section(&["hold", "until", "set by", "reason"], &[], payer.holds.into_iter().map(row), out);
     }
 }
 
 fn heading(Payer { payer, terms, step, next_step, next_step_on, .. }: &Payer) -> String {
-    match (terms.is_empty(), next_step.is_empty()) {
-        (true, _) => format!("{payer}: no collection policy (terms), so nothing is collected automatically"),
-        (false, true) => format!("{payer}: terms {terms}, step {step}"),
-        (false, false) => format!("{payer}: terms {terms}, step {step}, then {next_step} on {next_step_on}"),
+    if terms.is_empty() {
+        return format!("{payer}: no collection policy (terms), so nothing is collected automatically");
     }
+    let level = if step == CLEAR { "not in dunning".to_owned() } else { format!("dunning level '{step}'") };
+    let next = if next_step.is_empty() { String::new() } else { format!("; '{next_step}' follows on {next_step_on}") };
+    format!("{payer}: collection policy '{terms}', {level}{next}")
 }
 
 fn balances(balances: Vec<Balance>, out: &Out) {
@@ -233,7 +235,7 @@ fn balances(balances: Vec<Balance>, out: &Out) {
         vec![currency, balance, overdue, free, reserved, next_payment_on]
     };
     section(
-        &["currency", "balance", "overdue", "free", "reserved", "next payment"],
+        &["currency", "balance", "overdue", "unapplied", "reserved", "next payment"],
         &[1, 2, 3, 4],
         balances.into_iter().map(row),
         out,

@@ -91,7 +91,7 @@ pub async fn run(command: SignalsCommand, globals: &Globals, out: &Out) -> Resul
         let told = if cycle.is_empty() || percent == 0 { cycle } else { format!("{percent} % in {cycle}") };
         vec![name, kind, meter, amount, told]
     };
-    let header = ["watch", "kind", "meter", "amount", "told"];
+    let header = ["alert rule", "kind", "meter", "amount", "last alert"];
     match (out.is_json(), reply.watches.is_empty()) {
         (true, _) => out.json(&reply),
         (false, true) => out.say("no alert rules"),

@@ -93,6 +93,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         services: Vec::new(),
         terms: Vec::new(),
         sign_up: wanted.after.map(|before| before.sign_up.clone()).unwrap_or_default(),
+        self_service: Default::default(),
         waves: wanted.after.map(|before| before.waves.clone()).unwrap_or_default(),
     };
 

@@ -11,6 +11,7 @@ from ._api import (
     RemovalReply,
     SubscriptionPhase,
     SubscriptionReply,
+    SubscriptionSummary,
 )
 from .authorization import Authorization, Denied
 from .client import AsyncReckoner, Reckoner
@@ -39,6 +40,7 @@ __all__ = [
     "RemovalReply",
     "SubscriptionPhase",
     "SubscriptionReply",
+    "SubscriptionSummary",
     "Unavailable",
     "Webhook",
     "verify_webhook",

@@ -133,6 +133,7 @@ class UnpricedUsage:
     region: str
     quantity: Decimal
     reason: str
+    attributes: list[Attribute] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -292,6 +293,28 @@ class SubscriptionPhase:
 
 
 @dataclass(frozen=True, kw_only=True)
+class SubscriptionSummary:
+    """A subscription as of today in the customer's time zone. Fields that do not apply are empty."""
+
+    id: str
+    account: str
+    plan: str
+    seats: Decimal
+    status: str
+    started_on: str
+    trial_until: str
+    period_start: str
+    renews_on: str
+    renewal_amount: Decimal
+    currency: str
+    ends_on: str
+    next_plan: str
+    next_seats: Decimal
+    changes_on: str
+    parent: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class SubscriptionReply:
     """The result of a subscription request."""
 
@@ -305,13 +328,15 @@ class SubscriptionReply:
     phases: list[SubscriptionPhase]
     warnings: list[str]
     usage_due: Decimal | None = None
+    subscription: SubscriptionSummary | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class ListSubscriptionsReply:
-    """The phases of all of a customer's subscriptions, according to the newest contract version."""
+    """A customer's subscriptions."""
 
     phases: list[SubscriptionPhase]
+    subscriptions: list[SubscriptionSummary] | None = None
     next_page_token: str | None = None
 
 
@@ -433,6 +458,8 @@ class CurrentPlan:
     status: str
     seats: Decimal
     account: str
+    renews_on: str
+    ends_on: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -492,6 +519,40 @@ class OverviewReply:
 
     rows: list[OverviewRow]
     next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class CostRow:
+    """One group's usage and charges on one day, or in the whole billing cycle."""
+
+    day: str | None = None
+    meter: str | None = None
+    sku: str | None = None
+    service: str | None = None
+    account: str | None = None
+    payer: str | None = None
+    group: str | None = None
+    operation: str | None = None
+    region: str | None = None
+    attributes: list[Attribute]
+    quantity: Decimal | None = None
+    subtotal: Decimal
+    discount: Decimal
+    cost: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class QueryCostsReply:
+    """A billing cycle's usage charges by day and group."""
+
+    cycle: str
+    first_day: str
+    last_day: str
+    currency: str
+    cost: Decimal
+    rows: list[CostRow]
+    meters_without_days: list[str]
+    dimensions: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1110,6 +1171,7 @@ class Token:
     created_at: datetime | None = None
     created_by: str
     expires_at: datetime | None = None
+    allow: list[str] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1643,6 +1705,93 @@ class ListAgreementsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CustomerSession:
+    """A short-lived link to a customer's page."""
+
+    url: str
+    path: str
+    expires_at: datetime
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanChoiceFee:
+    """A fee of a plan that a customer can choose."""
+
+    name: str
+    amount: Decimal
+    period: str
+    per_seat: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlanChoice:
+    """A plan that a customer can choose."""
+
+    plan: str
+    service: str
+    subscription: str
+    fees: list[PlanChoiceFee]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PriceTier:
+    """One tier of a price."""
+
+    up_to: Decimal
+    rate: Decimal
+    flat: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class OfferPrice:
+    """The list price of a seller's SKU."""
+
+    name: str
+    unit: str
+    model: str
+    tiers: list[PriceTier]
+
+
+@dataclass(frozen=True, kw_only=True)
+class SellerOffer:
+    """A seller's public offer."""
+
+    service: str
+    name: str
+    accepted: bool
+    prices: list[OfferPrice]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PostalAddress:
+    """The address on a customer's bills."""
+
+    lines: list[str]
+    country: str
+    tax_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class SelfServiceChoices:
+    """The changes that both the catalogue and the caller's link allow."""
+
+    currency: str
+    credits: list[Decimal]
+    plans: list[PlanChoice]
+    max_seats: int
+    cancellable: list[str]
+    offers: list[SellerOffer]
+    address: PostalAddress | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class SelfServiceReply:
+    """The result of a customer's own change."""
+
+    verdict: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class ReleaseAuthorizationReply:
     """The result of releasing a hold."""
 
@@ -1787,19 +1936,19 @@ class Api:
         idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
-    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: Decimal | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None) -> SubscriptionReply:
+    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: Decimal | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None, parent: str | None = None) -> SubscriptionReply:
         """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan. Set `dry_run` to preview the
         cost. Repeating a request has no further effect. Roles: billing."""
-        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment}))
+        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment, "parent": parent}))
 
     def bills_list_subscriptions(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListSubscriptionsReply:
-        """Lists a customer's subscriptions and the plan in effect during each period. Roles: reader, billing, auditor,
-        customer."""
+        """Lists a customer's subscriptions with their status and renewal date, and their phases over time. Roles:
+        reader, billing, auditor, customer."""
         return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
 
-    def iter_bills_list_subscriptions(self, customer: str | int, *, page_size: int | None = None) -> Iterator[SubscriptionPhase]:
-        """Iterates over the `phases` of all pages of `bills_list_subscriptions`."""
-        return paginate(lambda token: self.bills_list_subscriptions(customer, page_size=page_size, page_token=token), "phases")
+    def iter_bills_list_subscriptions(self, customer: str | int, *, page_size: int | None = None) -> Iterator[SubscriptionSummary]:
+        """Iterates over the `subscriptions` of all pages of `bills_list_subscriptions`."""
+        return paginate(lambda token: self.bills_list_subscriptions(customer, page_size=page_size, page_token=token), "subscriptions")
 
     def bills_show(self, customer: str | int, number: str | int, *, payer: str | None = None) -> BillsReply:
         """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
@@ -1860,6 +2009,12 @@ class Api:
     def iter_bills_overview(self, cycle: str | int, *, page_size: int | None = None) -> Iterator[OverviewRow]:
         """Iterates over the `rows` of all pages of `bills_overview`."""
         return paginate(lambda token: self.bills_overview(cycle, page_size=page_size, page_token=token), "rows")
+
+    def costs_query(self, customer: str | int, *, cycle: str | None = None, window: str | None = None, group_by: list[str] | None = None, meter: str | None = None) -> QueryCostsReply:
+        """Divides a billing cycle's usage charges by day and by dimensions such as a model or an API key. The rows add
+        up exactly to the usage lines of the cycle's issued bills and its estimate. Fees, credits, prepayments, taxes
+        and credit notes are not included. Roles: reader, billing, auditor, customer."""
+        return decode(QueryCostsReply, self._call("GET", "/v1/customers/{customer}/costs", {"customer": customer}, {"cycle": cycle, "window": window, "group_by": group_by, "meter": meter}))
 
     def invoices_list(self, customer: str | int, *, payer: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListInvoicesReply:
         """Lists a customer's invoices and credit notes with their payment status, the most recently issued first.
@@ -1979,7 +2134,8 @@ class Api:
 
     def documents_sign_up(self, document: dict | list | str, *, job: str | None = None) -> SignUpReply:
         """Creates or updates up to 1,000 customers. Send one JSON object per line, with the same fields as for a single
-        customer. The response has a result for each line. Roles: billing."""
+        customer. The response has a result for each line. With the content type `application/json`, the body is instead
+        one customer, with the request and response of `POST /v1/signups`. Roles: billing."""
         return decode(SignUpReply, self._call("POST", "/v1/customers", {}, {"job": job}, document, "application/x-ndjson"))
 
     def documents_list_accounts(self, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
@@ -2137,7 +2293,8 @@ class Api:
         return decode(Link, self._call("POST", "/v1/customers/{customer}/links", {"customer": customer}, {}, {"days": days}))
 
     def access_revoke_links(self, customer: str | int) -> TokensReply:
-        """Revokes all of a customer's links. Roles: billing."""
+        """Revokes all of a customer's links, including short-lived ones and those in emails. Returns the stored links.
+        Roles: billing."""
         return decode(TokensReply, self._call("DELETE", "/v1/customers/{customer}/links", {"customer": customer}, {}))
 
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:
@@ -2404,6 +2561,39 @@ class Api:
     def iter_sellers_list_agreements(self, customer: str | int, *, at: datetime | None = None, page_size: int | None = None) -> Iterator[Agreement]:
         """Iterates over the `agreements` of all pages of `sellers_list_agreements`."""
         return paginate(lambda token: self.sellers_list_agreements(customer, at=at, page_size=page_size, page_token=token), "agreements")
+
+    def self_service_create_session(self, customer: str | int, *, allow: list[str] | None = None, minutes: int | None = None) -> CustomerSession:
+        """Creates a short-lived link to a customer's page. The link is signed instead of stored, so you can create one
+        for each visit. Revoking the customer's links also revokes it. Roles: billing."""
+        return decode(CustomerSession, self._call("POST", "/v1/customers/{customer}/sessions", {"customer": customer}, {}, {"allow": allow, "minutes": minutes}))
+
+    def self_service_list_choices(self, customer: str | int) -> SelfServiceChoices:
+        """Lists the changes that the caller can make. Roles: billing, customer."""
+        return decode(SelfServiceChoices, self._call("GET", "/v1/customers/{customer}/self-service", {"customer": customer}, {}))
+
+    def self_service_buy_credits(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None) -> GrantReply:
+        """Charges the customer's card for prepaid credit. The balance rises when the payment succeeds. Roles: billing,
+        customer."""
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/self-service/credits", {"customer": customer}, {}, {"id": id, "amount": amount}))
+
+    def self_service_preview_plan(self, customer: str | int, *, action: str | None = None, plan: str | None = None, seats: int | None = None, subscription: str | None = None, expect: Decimal | None = None) -> SubscriptionReply:
+        """Returns the cost and the date of a plan change, and changes nothing. Roles: billing, customer."""
+        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/self-service/plan/preview", {"customer": customer}, {}, {"action": action, "plan": plan, "seats": seats, "subscription": subscription, "expect": expect}))
+
+    def self_service_change_plan(self, customer: str | int, *, action: str | None = None, plan: str | None = None, seats: int | None = None, subscription: str | None = None, expect: Decimal | None = None) -> SubscriptionReply:
+        """Starts, switches or cancels a plan, with the default proration and without a new trial. A change with an
+        amount due is made when the card payment succeeds. Roles: billing, customer."""
+        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/self-service/plan", {"customer": customer}, {}, {"action": action, "plan": plan, "seats": seats, "subscription": subscription, "expect": expect}))
+
+    def self_service_accept_offer(self, customer: str | int, service: str | int) -> SelfServiceReply:
+        """Accepts a seller's public offer, so that the customer's usage of the service is billed. An existing agreement
+        for the service stays as it is. Roles: billing, customer."""
+        return decode(SelfServiceReply, self._call("PUT", "/v1/customers/{customer}/self-service/offers/{service}", {"customer": customer, "service": service}, {}, {}))
+
+    def self_service_set_address(self, customer: str | int, *, lines: list[str] | None = None) -> SelfServiceReply:
+        """Replaces the postal address, starting with the next bill. The country and the tax ID stay as they are. Roles:
+        billing, customer."""
+        return decode(SelfServiceReply, self._call("PUT", "/v1/customers/{customer}/self-service/address", {"customer": customer}, {}, {"lines": lines}))
 
     def authorizations_totals(self, customer: str | int, *, cycle: str | None = None) -> CycleTotalsReply:
         """Returns the totals and balances of an open billing cycle, without bill lines and without holds. For a

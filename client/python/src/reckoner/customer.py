@@ -20,9 +20,11 @@ from ._api import (
     EndCustomerReply,
     GrantReply,
     ProfileReply,
+    QueryCostsReply,
     RemovalReply,
     SubscriptionPhase,
     SubscriptionReply,
+    SubscriptionSummary,
     UsageWindow,
 )
 from .buffer import log
@@ -88,6 +90,19 @@ class Customer:
         """Return the customer's legal and contact details."""
         return self._api.profiles_show(self.id)
 
+    def link(
+        self,
+        allow: Sequence[Literal["credits", "plans", "cancel", "offers", "address"]] = (),
+        *,
+        minutes: int | None = None,
+    ) -> str:
+        """Return the URL of the customer's own page, valid for an hour by default. Create one for each visit.
+
+        Every link can read bills, pay them and replace the card. `allow` adds changes that the catalogue's
+        `self_service` offers.
+        """
+        return self._api.self_service_create_session(self.id, allow=list(allow), minutes=minutes).url
+
     def update_profile(
         self,
         *,
@@ -122,12 +137,16 @@ class Customer:
         trial_until: Day | None = None,
         account: str | None = None,
         at_once: bool = False,
+        parent: str | None = None,
         id: str = "main",
         dry_run: bool = False,
         expect: Number | None = None,
         after_payment: bool = False,
     ) -> SubscriptionReply:
-        """Subscribe to a plan, by default from today. With `at_once`, fees in advance get a bill of their own."""
+        """Subscribe to a plan, by default from today. With `at_once`, fees in advance get a bill of their own.
+
+        An add-on has an `id` of its own, and ends with the subscription that `parent` names.
+        """
         return self._api.bills_change_subscription(
             self.id,
             id,
@@ -138,6 +157,7 @@ class Customer:
             trial_until=day_of(trial_until),
             account=account,
             at_once=at_once,
+            parent=parent,
             dry_run=dry_run,
             expect=decimal_of(expect),
             after_payment=after_payment,
@@ -150,12 +170,16 @@ class Customer:
         seats: Number | None = None,
         on: Day | None = None,
         settle: Literal["time", "difference", "full", "next"] | None = None,
+        trial_until: Day | None = None,
         id: str = "main",
         dry_run: bool = False,
         expect: Number | None = None,
         after_payment: bool = False,
     ) -> SubscriptionReply:
-        """Change the plan or the seats. By default, an upgrade is prorated and a downgrade awaits the next period."""
+        """Change the plan or the seats. By default, an upgrade is prorated and a downgrade awaits the next period.
+
+        `trial_until` starts, extends or shortens a trial. It is the first paid day, or "now".
+        """
         return self._api.bills_change_subscription(
             self.id,
             id,
@@ -164,6 +188,7 @@ class Customer:
             seats=decimal_of(seats),
             from_=day_of(on),
             settle=settle,
+            trial_until=day_of(trial_until),
             dry_run=dry_run,
             expect=decimal_of(expect),
             after_payment=after_payment,
@@ -181,6 +206,11 @@ class Customer:
         return self._api.bills_change_subscription(
             self.id, id, action="cancel", from_=day_of(on), settle=settle, dry_run=dry_run
         )
+
+    def subscription(self, id: str = "main") -> SubscriptionSummary | None:
+        """Return a subscription's plan, status and renewal date as of today, or None if there is none with this id."""
+        summaries = self._api.bills_list_subscriptions(self.id).subscriptions or []
+        return next((summary for summary in summaries if summary.id == id), None)
 
     def subscriptions(self) -> list[SubscriptionPhase]:
         """Return the plan, seats and status of each subscription over time."""
@@ -291,7 +321,7 @@ class Customer:
         return self._api.offboarding_erase(self.id)
 
     def estimate(self, cycle: str | None = None, payer: str | None = None) -> Estimate:
-        """Estimate the bills of a cycle such as "2026-09". The default is the oldest open cycle."""
+        """Estimate the bills of a cycle such as "2026-09" or "current". The default is the oldest open cycle."""
         bills = self._api.bills_estimate(self.id, cycle=cycle, payer=payer).bills
         return Estimate([bill.detail for bill in bills if bill.detail])
 
@@ -306,6 +336,18 @@ class Customer:
     def usage(self, meter: str, **query: Any) -> list[UsageWindow]:
         """Return the usage of a meter. `query` takes from_, to, window, zone, group_by and filters like region."""
         return self._api.bills_query_usage(self.id, meter=meter, **query).rows
+
+    def costs(
+        self,
+        cycle: str | None = None,
+        *,
+        window: Literal["day", "cycle"] = "cycle",
+        group_by: str | Sequence[str] = (),
+        meter: str | None = None,
+    ) -> QueryCostsReply:
+        """Divide a cycle's usage charges by day and by dimensions like "attribute:model". The default is this cycle."""
+        names = [group_by] if isinstance(group_by, str) else list(group_by)
+        return self._api.costs_query(self.id, cycle=cycle, window=window, group_by=names, meter=meter)
 
     def bills(self) -> list[BillSummary]:
         """Return all issued bills, newest cycle first."""

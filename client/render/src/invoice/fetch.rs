@@ -22,6 +22,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::amendment::AmendmentSearch;
 use super::issued::{AmendedBills, Invoice, Seller};
+use super::remaining_credit;
 
 /// Reads invoices, and each catalogue once.
 pub struct InvoiceReader {
@@ -43,6 +44,7 @@ impl InvoiceReader {
             Error::invalid(format!("'{customer}' has no bill {number}; list the customer's bills to find the number"))
         })?;
         (invoice.amends, invoice.invoice_numbers) = self.amended_by(customer, &invoice, None).await?;
+        invoice.amends.remaining_credit = remaining_credit::read(&self.client, &self.offload, &invoice).await?;
         // A void is printed from the document that it cancels.
         if let Some(voided) = invoice.refunds.as_mut().filter(|_| invoice.body.is_void()) {
             voided.amends = self.amended_by(customer, voided, None).await?.0;

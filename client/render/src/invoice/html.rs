@@ -1,14 +1,18 @@
 //! The printed bill: one HTML file without scripts that asks for nothing else. The first page has the parties and the
-//! sums with the currency's decimals; the lines follow with all their digits.
+//! sums with the currency's decimals; the lines follow with all their digits. The compact layout has one table
+//! instead.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Rate};
+use reckoner_shard::base::time::Period;
 use reckoner_shard::billing::bill::{Line, Source};
 use reckoner_shard::pricing::order::Stage;
 
+use super::compact_html;
 use super::issued::Invoice;
+use super::itemized::model::ItemizedInvoice;
 use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::summary::{Sum, SumKind, summary};
 
@@ -23,6 +27,8 @@ pub fn page(invoice: &Invoice) -> Result<String, Error> {
     let title = labels::title(invoice);
     let language = bill_to.language.as_deref().filter(|own| issuer.words.contains_key(*own)).unwrap_or("en");
     let foot = css_text(&labels::footer(invoice));
+    let compact = invoice.is_compact().then(|| ItemizedInvoice::of(invoice)).transpose()?;
+    let period = compact.as_ref().map_or(invoice.calendar.period(invoice.body.cycle), |itemized| itemized.period);
 
     let page = html! {
         (DOCTYPE)
@@ -42,17 +48,21 @@ pub fn page(invoice: &Invoice) -> Result<String, Error> {
                 }
                 .parties {
                     @for block in &labels::parties(invoice) { (party(block)) }
-                    (dates(invoice))
+                    (dates(invoice, &period))
                 }
-                (sums(invoice, &summary(invoice)?))
-                @if !bill_to.notes.is_empty() { section { @for note in &bill_to.notes { p { (note) } } } }
+                @if let Some(itemized) = &compact {
+                    (compact_html::section(invoice, itemized))
+                } @else {
+                    (sums(invoice, &summary(invoice)?))
+                    @if !bill_to.notes.is_empty() { section { @for note in &bill_to.notes { p { (note) } } } }
+                }
                 @if invoice.due_day().is_some() && !issuer.payment.is_empty() {
                     section {
                         h2 { (invoice.word("Payment")) }
                         @for line in &issuer.payment { p { (line) } }
                     }
                 }
-                (lines(invoice))
+                @if compact.is_none() { (lines(invoice)) }
             } }
         }
     };
@@ -69,8 +79,8 @@ fn party(party: &PartyBlock<'_>) -> Markup {
     }
 }
 
-fn dates(invoice: &Invoice) -> Markup {
-    let facts = labels::facts(invoice, &invoice.calendar.period(invoice.body.cycle));
+fn dates(invoice: &Invoice, period: &Period) -> Markup {
+    let facts = labels::facts(invoice, period);
     html! { dl { @for (word, value) in facts { dt { (word) } dd { (value) } } } }
 }
 

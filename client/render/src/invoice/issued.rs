@@ -8,7 +8,9 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::party::{BillToDocument, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument};
+use reckoner_shard::base::party::{
+    BillToDocument, InvoiceLayout, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument,
+};
 use reckoner_shard::base::time::{DAY, Period, Timestamp};
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
@@ -61,7 +63,7 @@ pub struct Invoice {
     pub is_shadow: bool,
 }
 
-/// The numbers of the earlier bills that a bill changes.
+/// The facts that an invoice takes from earlier bills, starting with the numbers of those that it changes.
 #[derive(Debug, Default)]
 pub struct AmendedBills {
     /// Oldest first.
@@ -71,6 +73,8 @@ pub struct AmendedBills {
     pub original: Option<String>,
     /// Their tax rates of 0, by service. The bill's own contract may not have them.
     pub zero_rates: BTreeMap<String, TaxRateDocument>,
+    /// The credit that they and the bill leave, in the currency of its lines. Only a compact invoice has it.
+    pub remaining_credit: Option<Money>,
 }
 
 impl Seller {
@@ -126,6 +130,10 @@ impl Invoice {
     /// Whether the payer gets e-invoices.
     pub fn is_e_invoice(&self) -> bool {
         !self.is_shadow && self.bill_to().and_then(|own| own.e_invoice).unwrap_or(self.seller.issuer.e_invoice)
+    }
+
+    pub(super) fn is_compact(&self) -> bool {
+        self.seller.issuer.layout == InvoiceLayout::Compact
     }
 
     /// Whether the bill is printed as a credit note.

@@ -112,11 +112,16 @@ pub fn exchange_rate(invoice: &Invoice, exchange: &Exchange) -> String {
     format!("{}: 1 {} = {} {}", invoice.word("Exchange rate"), exchange.from, exchange.rate, exchange.to)
 }
 
-/// The reason for a credit note, the payer's notes and the exchange rate.
+fn remaining_credit(invoice: &Invoice) -> Option<String> {
+    let (left, currency) = (invoice.amends.remaining_credit?, invoice.body.priced_in());
+    Some(format!("{}: {currency} {}", invoice.word("Credit remaining"), grouped(&left.digits(currency))))
+}
+
+/// The remaining credit, the reason for a credit note, the payer's notes and the exchange rate.
 pub fn notes(invoice: &Invoice) -> Vec<String> {
     let of_payer = invoice.bill_to().into_iter().flat_map(|own| own.notes.iter().cloned());
     let exchange = invoice.exchange().map(|exchange| exchange_rate(invoice, exchange));
-    reason(invoice).into_iter().chain(of_payer).chain(exchange).collect()
+    remaining_credit(invoice).into_iter().chain(reason(invoice)).chain(of_payer).chain(exchange).collect()
 }
 
 /// An amount in the currency of the payable.

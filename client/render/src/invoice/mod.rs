@@ -2,6 +2,7 @@
 //! Exports read the same.
 
 mod amendment;
+mod compact_html;
 mod e_invoice;
 pub mod fetch;
 pub mod html;
@@ -10,5 +11,6 @@ pub mod itemized;
 mod labels;
 mod pdf;
 pub mod print;
+mod remaining_credit;
 pub mod summary;
 mod xml;

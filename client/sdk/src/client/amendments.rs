@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::grpc::call::Call;
 use crate::proto;
 use crate::proto::rpc::amendments::{SET_AUTO_TOP_UP_V2, TOP_UP_V2};
+use crate::proto::rpc::bills::{CHANGE_SUBSCRIPTION, CHANGE_SUBSCRIPTION_V2, LIST_SUBSCRIPTIONS};
 use crate::proto::rpc::documents::SHOW_DOCUMENTS;
 
 calls! {
@@ -43,6 +44,24 @@ impl Client {
             Some(released) => self.set_auto_top_up(released).await,
             None => self.ask(target_of(Some(&request.customer)), SET_AUTO_TOP_UP_V2, request).await,
         }
+    }
+
+    /// [`Client::change_subscription`] with `parent`.
+    pub async fn change_subscription_v2(
+        &self,
+        request: proto::SubscriptionRequestV2,
+    ) -> Result<proto::SubscriptionReply, Error> {
+        let target = target_of(Some(&request.customer));
+        match request.released() {
+            Some(released) => self.ask(target, CHANGE_SUBSCRIPTION, released).await,
+            None => self.ask(target, CHANGE_SUBSCRIPTION_V2, request).await,
+        }
+    }
+
+    /// A customer's subscriptions as of today, with their phases.
+    pub async fn list_subscriptions(&self, root: &AccountId) -> Result<proto::ListSubscriptionsReply, Error> {
+        let request = proto::ListSubscriptionsRequest { customer: root.to_string(), freshness: None };
+        self.ask(target_of(Some(&request.customer)), LIST_SUBSCRIPTIONS, request).await
     }
 
     /// A customer's documents, without the contract versions that only bills of archived cycles refer to.

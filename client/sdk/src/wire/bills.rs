@@ -60,6 +60,9 @@ pub fn detail(body: &BillBody) -> proto::BillDetail {
                 region: unpriced.series.region.clone(),
                 quantity: unpriced.counted.to_string(),
                 reason: unpriced.reason.name().to_owned(),
+                attributes: super::usage::attributes(
+                    unpriced.series.attributes.iter().map(|(name, value)| (name, value)),
+                ),
             })
             .collect(),
         total: body.total.to_string(),

@@ -21,7 +21,7 @@ async function startCheckout({ customer, payer }: Payer, purpose: Purpose, curre
   location.assign(url);
 }
 
-export function CheckoutButtons({ payer }: { payer: Payer }) {
+export function PayByCardButtons({ payer }: { payer: Payer }) {
   const payable = payer.items.filter((item) => item.state === "open" || item.state === "overdue");
   const currencies = [...new Set(payable.map((item) => item.currency))];
   return (
@@ -30,13 +30,18 @@ export function CheckoutButtons({ payer }: { payer: Payer }) {
         <Action
           key={currency}
           label={currencies.length > 1 ? `Pay ${currency} by card` : "Pay by card"}
-          tone={payer.instruments.length ? undefined : "primary"}
+          tone={payer.instruments.some(({ state }) => state === "new" || state === "good") ? undefined : "primary"}
           action={() => startCheckout(payer, "pay", currency)}
         />
       ))}
-      <Action label="Save a card" action={() => startCheckout(payer, "save")} />
     </>
   );
+}
+
+/** The new card replaces the payer's other cards. */
+export function SaveCardButton({ payer }: { payer: Payer }) {
+  const hasCard = payer.instruments.some(({ kind }) => kind === "card");
+  return <Action label={hasCard ? "Replace card" : "Save a card"} action={() => startCheckout(payer, "save")} />;
 }
 
 const SUCCESS: Record<Purpose, string> = {

@@ -28,7 +28,9 @@ export type Price = {
 export type Fee = {
   id: string;
   name?: string;
-  amount: string;
+  amount?: string;
+  model?: string;
+  tiers?: { up_to?: string; amount: string }[];
   period: string;
   in?: string;
   per_seat?: boolean;

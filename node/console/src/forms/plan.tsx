@@ -151,13 +151,25 @@ function FeeFields({ fee, currency, edit }: { fee: Fee; currency: string; edit(f
     <>
       <TextField label="Fee ID" value={fee.id} onChange={(id) => edit({ id })} required />
       <TextField label="Display name" value={fee.name} hint="optional" onChange={(name) => edit({ name })} />
-      <TextField
-        label={`Amount in ${currency}`}
-        format="decimal"
-        value={fee.amount}
-        onChange={(amount) => edit({ amount })}
-        required
-      />
+      {fee.tiers?.map((tier, index, tiers) => (
+        <TextField
+          label={`${currency} per seat ${tier.up_to ? `up to ${tier.up_to}` : "above that"} (${fee.model})`}
+          format="decimal"
+          value={tier.amount}
+          onChange={(amount = "") =>
+            edit({ tiers: tiers.map((other, at) => (at === index ? { ...tier, amount } : other)) })
+          }
+          required
+        />
+      )) ?? (
+        <TextField
+          label={`Amount in ${currency}`}
+          format="decimal"
+          value={fee.amount}
+          onChange={(amount) => edit({ amount })}
+          required
+        />
+      )}
       <ChoiceField
         label="Period"
         value={fee.period}
@@ -173,7 +185,7 @@ function FeeFields({ fee, currency, edit }: { fee: Fee; currency: string; edit(f
         ]}
         onChange={(timing) => edit({ in: timing })}
       />
-      {fee.per_seat && (
+      {fee.per_seat && !fee.tiers && (
         <TextField
           label="Free seats"
           format="decimal"
@@ -182,11 +194,13 @@ function FeeFields({ fee, currency, edit }: { fee: Fee; currency: string; edit(f
           onChange={(free_seats) => edit({ free_seats })}
         />
       )}
-      <CheckField
-        label="Per seat"
-        checked={fee.per_seat}
-        onChange={(isPerSeat) => edit({ per_seat: isPerSeat || undefined, free_seats: undefined })}
-      />
+      {!fee.tiers && (
+        <CheckField
+          label="Per seat"
+          checked={fee.per_seat}
+          onChange={(isPerSeat) => edit({ per_seat: isPerSeat || undefined, free_seats: undefined })}
+        />
+      )}
     </>
   );
 }
@@ -238,9 +252,20 @@ function AllowanceFields(props: {
   );
 }
 
+function tieredCharge({ model, tiers = [] }: Fee, seats: number): string {
+  const charges = tiers.map(({ up_to, amount }, index) => {
+    const [above, last] = [Number(tiers[index - 1]?.up_to ?? 0), Number(up_to ?? Infinity)];
+    if (seats <= above) return "0";
+    if (model === "volume") return seats <= last ? times(amount, String(seats)) : "0";
+    return times(amount, (Math.min(seats, last) - above).toFixed(6));
+  });
+  return sum(charges);
+}
+
 /** The sum of a plan's fees of one period, for a number of seats. */
 function feeTotal(plan: Plan, period: string, seats: number): string {
   const charge = (fee: Fee) => {
+    if (fee.amount === undefined) return tieredCharge(fee, seats);
     if (!fee.per_seat) return fee.amount;
     const paidSeats = sum([String(seats), `-${fee.free_seats ?? 0}`]);
     return exact(paidSeats) > 0n ? times(fee.amount, paidSeats) : "0";

@@ -3,20 +3,20 @@ import { useState } from "preact/hooks";
 import { call, Problem, type Schemas } from "../api";
 import { Offer, type Values } from "../confirm";
 import { link, useLoad } from "../hooks";
-import { amountIn, exact, monthName, number, today } from "../numbers";
+import { amountIn, exact, monthName, number } from "../numbers";
 import { Day, Field, Loaded, Notice, Options, sentence, Status, Table } from "../ui";
 import { BeforeAfter } from "./before-after";
 import { latestPlans, readCatalogue } from "./catalogue";
 import { ChoiceField, DECIMAL } from "./fields";
 import { RequestForm } from "./request-form";
 
-type Phase = Schemas["SubscriptionPhase"];
+type Summary = Schemas["SubscriptionSummary"];
 type Reply = Schemas["SubscriptionReply"];
-type Subscriber = { customer: string; catalogue: string; phases: Phase[] };
+type Subscriber = { customer: string; catalogue: string; subscriptions: Summary[] };
 type Choices = [value: string, text: string][];
 
 const CHANGES: Choices = [
-  ["change", "Change the plan or seats"],
+  ["change", "Change the plan, seats or trial"],
   ["pause", "Pause"],
   ["resume", "Resume after a pause"],
   ["reinstate", "Withdraw a cancellation"],
@@ -35,9 +35,18 @@ const PRORATIONS: Choices = [
   ["next", "Wait for the next period"],
 ];
 
+const isRunning = (subscription: Summary) => subscription.status !== "ended";
+
+/** The dates that matter now, such as "renews on 2026-10-01". */
+function outlook({ status, started_on, renews_on, ends_on }: Summary): string {
+  if (status === "scheduled") return `starts on ${started_on}`;
+  const renewal = renews_on && `${status === "trial" ? "first paid day" : "renews on"} ${renews_on}`;
+  return [renewal, ends_on && `ends on ${ends_on}`].filter(Boolean).join(", ");
+}
+
 export function SubscriptionOffers(subscriber: Subscriber) {
-  const { customer, phases } = subscriber;
-  const running = phases.filter((phase) => !phase.to || phase.to >= today());
+  const { customer, subscriptions } = subscriber;
+  const running = subscriptions.filter(isRunning);
   const needs = "Bills.ChangeSubscription";
   return (
     <>
@@ -47,10 +56,10 @@ export function SubscriptionOffers(subscriber: Subscriber) {
       {running.length > 0 && (
         <>
           <Offer needs={needs} label="Change…" title={`Change a subscription of ${customer}`}>
-            <ChangeForm {...subscriber} phases={running} actions={CHANGES} />
+            <ChangeForm {...subscriber} subscriptions={running} actions={CHANGES} />
           </Offer>
           <Offer needs={needs} label="Cancel…" title={`Cancel a subscription of ${customer}`}>
-            <ChangeForm {...subscriber} phases={running} actions={CANCELLATIONS} />
+            <ChangeForm {...subscriber} subscriptions={running} actions={CANCELLATIONS} />
           </Offer>
         </>
       )}
@@ -84,9 +93,18 @@ const DateField = () => (
   </Field>
 );
 
-function StartForm({ customer, catalogue, phases }: Subscriber) {
+const TrialField = () => (
+  <Field label="First paid day after a trial (optional)">
+    <input name="trial_until" type="date" />
+  </Field>
+);
+
+function StartForm({ customer, catalogue, subscriptions }: Subscriber) {
+  // A returning customer keeps its id, and so gets no second trial.
+  const running = subscriptions.filter(isRunning);
   let id = "main";
-  for (let suffix = 2; phases.some((phase) => phase.id === id); suffix++) id = `main-${suffix}`;
+  for (let suffix = 2; running.some((subscription) => subscription.id === id); suffix++) id = `main-${suffix}`;
+  const parents: Choices = running.filter(({ parent }) => !parent).map(({ id, plan }) => [id, `${id} (plan ${plan})`]);
   const form = (plans: string[]) =>
     plans.length ? (
       <RequestForm
@@ -108,6 +126,14 @@ function StartForm({ customer, catalogue, phases }: Subscriber) {
           <Field label="Subscription ID">
             <input name="id" defaultValue={id} required />
           </Field>
+          <TrialField />
+          {parents.length > 0 && (
+            <Field label="Add-on that ends with">
+              <select name="parent">
+                <Options of={[["", "Not an add-on"], ...parents]} />
+              </select>
+            </Field>
+          )}
         </div>
         <label>
           <input type="checkbox" name="at_once" /> Bill advance and one-time fees when due, not at the end of the month
@@ -121,20 +147,18 @@ function StartForm({ customer, catalogue, phases }: Subscriber) {
   return <Loaded state={usePlanNames(catalogue)}>{form}</Loaded>;
 }
 
-function ChangeForm({ customer, catalogue, phases, actions }: Subscriber & { actions: Choices }) {
-  const [id, setId] = useState(phases[0].id);
+function ChangeForm({ customer, catalogue, subscriptions, actions }: Subscriber & { actions: Choices }) {
+  const [id, setId] = useState((subscriptions.find(({ parent }) => !parent) ?? subscriptions[0]).id);
   const [action, setAction] = useState(actions[0][0]);
   const isCancellation = actions === CANCELLATIONS;
 
-  // A phase that ends today is over, unless it is the last one.
-  const phaseOf = (subscription: string) => {
-    const own = phases.filter((phase) => phase.id === subscription);
-    return own.find((phase) => phase.to !== today()) ?? own[0];
-  };
-  const ids = [...new Set(phases.map((phase) => phase.id))];
-  const current = phaseOf(id);
+  const current = subscriptions.find((subscription) => subscription.id === id) ?? subscriptions[0];
+  const describe = (subscription: Summary) =>
+    `${subscription.id} (plan ${subscription.plan}, ${outlook(subscription) || subscription.status})`;
   const review = async (values: Values) => {
-    if (action === "change" && !values.plan && !values.seats) throw new Problem("select a plan or enter the seats");
+    if (action === "change" && !values.plan && !values.seats && !values.trial_until) {
+      throw new Problem("select a plan, or enter the seats or the end of a trial");
+    }
     return preview(customer, { id, action, ...values });
   };
   const form = (plans: string[]) => (
@@ -148,7 +172,7 @@ function ChangeForm({ customer, catalogue, phases, actions }: Subscriber & { act
       <ChoiceField
         label="Subscription"
         value={id}
-        of={ids.map((own) => [own, `${own} (plan ${phaseOf(own).plan})`])}
+        of={subscriptions.map((subscription) => [subscription.id, describe(subscription)])}
         onChange={setId}
       />
       <ChoiceField label={isCancellation ? "Ends" : "Action"} value={action} of={actions} onChange={setAction} />
@@ -169,6 +193,7 @@ function ChangeForm({ customer, catalogue, phases, actions }: Subscriber & { act
               <Options of={PRORATIONS} />
             </select>
           </Field>
+          <TrialField />
         </>
       )}
       <DateField />

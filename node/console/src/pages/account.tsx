@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { call, download, print, printedNumber, type Schemas } from "../api";
 import { DueAndStatus, PaymentStatus, unpaidPart } from "../collection/bill-status";
 import { link, useLoad } from "../hooks";
-import { groups, money, monthName, number, rounded, sum } from "../numbers";
+import { amountIn, count, groups, money, monthName, number, round, rounded, sum } from "../numbers";
 import { Action, Bar, Card, Day, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
 
 /** The estimates of those of some cycles that have one. */
@@ -124,58 +124,107 @@ export function BillList({ customer, revision }: { customer: string; revision?: 
   );
 }
 
-/** Plans, and what is left of allowances, credits and prepayments. */
-export function Terms(props: {
-  customer: string;
-  revision?: number;
-  planActions?(phases: Schemas["SubscriptionPhase"][]): Children;
-}) {
-  const { customer, revision } = props;
-  const plans = useLoad(() => call("Bills.ListSubscriptions", { customer }), [customer], 15, revision);
-  const left = useLoad(() => call("Bills.Allowance", { customer }), [customer], 5, revision);
-  const shown = (kind: string, decimal: string, unit: string) =>
-    kind === "credit" || kind === "prepayment" ? rounded(decimal, unit) : number(decimal);
+export type Subscription = Schemas["SubscriptionSummary"];
+
+export const useSubscriptions = (customer: string, revision?: number) =>
+  useLoad(() => call("Bills.ListSubscriptions", { customer }), [customer], 15, revision);
+
+export const useAllowances = (customer: string, revision?: number) =>
+  useLoad(() => call("Bills.Allowance", { customer }), [customer], 5, revision);
+
+export const isBalance = ({ kind }: Schemas["AllowanceRow"]) => kind === "credit" || kind === "prepayment";
+
+/** The dates that matter next for a subscription. */
+function Schedule({ of }: { of: Subscription }) {
+  const { status, next_plan, next_seats, renewal_amount, currency } = of;
+  const next = [
+    next_plan || of.plan,
+    next_seats && next_seats !== of.seats && `with ${count(Number(next_seats), "seat")}`,
+  ];
+  const dates: [string, string | false][] = [
+    ["Starts on", status === "scheduled" && of.started_on],
+    ["Trial ends on", status === "trial" && of.trial_until],
+    [`Changes to ${next.filter(Boolean).join(" ")} on`, of.changes_on],
+    [renewal_amount ? `Renews for ${amountIn(renewal_amount, currency)} on` : "Renews on", of.renews_on],
+    [status === "ended" ? "Ended on" : "Ends on", of.ends_on],
+  ];
   return (
-    <div class="stack">
-      <Card title="Plans" actions={plans.value && props.planActions?.(plans.value.phases)}>
-        <Loaded state={plans}>
-          {({ phases }) => (
-            <Table
-              label="Subscriptions"
-              rows={phases}
-              empty="No subscriptions."
-              columns={[
-                { name: "Plan", cell: (own) => own.plan },
-                { name: "Seats", as: "number", cell: (own) => number(own.seats) },
-                { name: "Status", cell: (own) => <Status of={own.status} /> },
-                { name: "Period", as: "prose", cell: (own) => `from ${own.from}${own.to && `, ends ${own.to}`}` },
-              ]}
-            />
-          )}
-        </Loaded>
-      </Card>
-      {!!left.value?.allowances.length && (
-        <Card title={`Remaining in ${monthName(left.value.cycle, false)}`}>
+    <>
+      {dates.map(
+        ([text, day]) =>
+          day && (
+            <div>
+              {text} <Day of={day} />
+            </div>
+          ),
+      )}
+    </>
+  );
+}
+
+export function Plans({ state, actions }: { state: ReturnType<typeof useSubscriptions>; actions?: Children }) {
+  return (
+    <Card title="Plans" actions={actions}>
+      <Loaded state={state}>
+        {({ subscriptions }) => (
           <Table
-            label="Allowances"
-            rows={left.value.allowances}
+            label="Subscriptions"
+            rows={subscriptions}
+            empty="No subscriptions."
             columns={[
-              {
-                name: "Description",
-                as: "prose",
-                cell: (own) => (
-                  <>
-                    {own.id} <span class="quiet">{own.kind.replace("_", " ")}</span>
-                    {own.left && <Bar share={Number(own.left) / Number(own.granted)} />}
-                  </>
-                ),
+              { name: "Plan", as: "wrap", cell: (own) => own.plan },
+              subscriptions.some(({ seats }) => seats !== "1") && {
+                name: "Seats",
+                as: "number",
+                cell: (own) => number(own.seats),
               },
-              { name: "Remaining", as: "number", cell: (own) => own.left && shown(own.kind, own.left, own.unit) },
-              { name: "Granted", as: "number", cell: (own) => `${shown(own.kind, own.granted, own.unit)} ${own.unit}` },
+              { name: "Status", cell: (own) => <Status of={own.status} /> },
+              { name: "Dates", as: "prose", cell: (own) => <Schedule of={own} /> },
             ]}
           />
-        </Card>
-      )}
-    </div>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+const ALLOWANCE_KINDS: Record<string, string> = {
+  allowance: "Included",
+  free_units: "Free units",
+  credit: "Credit",
+  prepayment: "Prepaid credit",
+};
+
+/** What is left of allowances, credits and prepayments. */
+export function Allowances({ of }: { of?: Schemas["AllowanceReply"] }) {
+  if (!of?.allowances.length) return null;
+  const shown = (row: Schemas["AllowanceRow"], decimal: string) =>
+    isBalance(row) ? rounded(decimal, row.unit) : number(round(decimal, 3));
+  return (
+    <Card title={`Remaining in ${monthName(of.cycle, false)}`}>
+      <Table
+        label="Allowances"
+        rows={of.allowances}
+        columns={[
+          {
+            name: "Description",
+            as: "prose",
+            cell: (own) => (
+              <>
+                {ALLOWANCE_KINDS[own.kind] ?? labelOf(own.kind)}{" "}
+                {own.id !== "prepaid" && <span class="quiet">{own.id}</span>}
+                {own.left && <Bar share={Number(own.left) / Number(own.granted)} />}
+              </>
+            ),
+          },
+          { name: "Remaining", as: "number", cell: (own) => own.left && shown(own, own.left) },
+          {
+            name: "Granted",
+            as: "number wrap",
+            cell: (own) => `${shown(own, own.granted)} ${/^\d/.test(own.unit) ? "× " : ""}${own.unit}`,
+          },
+        ]}
+      />
+    </Card>
   );
 }

@@ -2,6 +2,7 @@
 import { call, download, may, print, printedNumber, type Schemas } from "../api";
 import { paymentFigures } from "../collection/bill-status";
 import { CreditNoteForm } from "../forms/credit-note";
+import { ResendForm, VoidForm } from "../forms/invoices";
 import { changed, filter, link, type Query, useLoad } from "../hooks";
 import {
   count,
@@ -67,6 +68,7 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
     return { bill, refunds, left: sum([bill, ...refunds].map((own) => own.detail.payable)) };
   };
   const state = useLoad(read, [customer, number]);
+  const sendsMail = useLoad(() => call("Collection.GetCollectionSettings"), []).value?.mail;
   const { bill, left = "0" } = state.value ?? {};
   const actions = bill && (
     <>
@@ -77,6 +79,16 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
       {may("Bills.Refund") && exact(left) > 0n && (
         <Opener label="Credit note…" title={`Credit note for ${printedNumber(bill)}`} onClose={state.reload}>
           <CreditNoteForm bill={bill} left={left} />
+        </Opener>
+      )}
+      {may("Invoices.Void") && bill.status === "issued" && !bill.detail.refund && (
+        <Opener label="Void…" title={`Void ${printedNumber(bill)}`} onClose={state.reload}>
+          <VoidForm bill={bill} />
+        </Opener>
+      )}
+      {may("Collection.RetryMail") && sendsMail && bill.status === "issued" && (
+        <Opener label="Resend…" title={`Resend ${printedNumber(bill)}`}>
+          <ResendForm bill={bill} />
         </Opener>
       )}
     </>
@@ -212,7 +224,9 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
   sums.sort((one, other) => +one.isApart - +other.isApart || descending(one.amount, other.amount));
   const most = Math.max(...sums.map((own) => Number(own.amount)));
   const lines = detail.lines.filter((line) =>
-    `${line.account} ${line.service} ${what(line)}`.toLowerCase().includes(query.q?.toLowerCase() ?? ""),
+    `${line.account} ${line.service} ${what(line)} ${attributesOf(line)}`
+      .toLowerCase()
+      .includes(query.q?.toLowerCase() ?? ""),
   );
   const isOpen = (line: Line) => String(line.id) === query.line;
   const paidBack = refunded(bill);
@@ -323,8 +337,9 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
                       {what(line)}
                     </button>{" "}
                     {line.kind !== "usage" && line.kind !== "rounding" && (
-                      <Badge tone="quiet">{labelOf(line.kind)}</Badge>
+                      <Badge tone="quiet">{LINE_KINDS[line.kind] ?? labelOf(line.kind)}</Badge>
                     )}
+                    {line.attributes.length > 0 && <div class="quiet">{attributesOf(line)}</div>}
                   </>
                 ),
               },
@@ -361,6 +376,10 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
     </>
   );
 }
+
+const LINE_KINDS: Record<string, string> = { purchase: "top-up", prepaid: "paid from credit" };
+
+const attributesOf = (line: Line) => line.attributes.map(({ name, value }) => `${name}: ${value}`).join(", ");
 
 function what(line: Line): string {
   if (line.kind === "refund" && !line.account) return "amount credited";

@@ -1,10 +1,10 @@
 // What the console and a customer's own page both show of a payer's books, and the part that only the customer sees.
 import { call, type Schemas } from "../api";
-import { CheckoutButtons } from "../collection/checkout";
-import { Confirmed, Offer, Offers } from "../confirm";
+import { PayByCardButtons } from "../collection/checkout";
+import { Confirmed, Offer } from "../confirm";
 import { link, useLoad } from "../hooks";
 import { amountIn, count, exact, sum, today } from "../numbers";
-import { Card, Day, Failure, Figures, labelOf, Notice, Status, Table } from "../ui";
+import { Card, Day, type Figure, labelOf, Notice, Status, Table } from "../ui";
 
 export type Payer = Schemas["Payer"];
 export type Item = Schemas["Item"];
@@ -49,8 +49,8 @@ export const balanceFigures = ({ currency, balance, overdue, next_payment_on }: 
   [
     ["Balance", amountIn(balance, currency), exact(balance) < 0n ? "in credit" : ""],
     ["Overdue", amountIn(overdue, currency)],
-    ["Next payment", next_payment_on ? <Day of={next_payment_on} /> : "none"],
-  ] satisfies Parameters<typeof Figures>[0]["of"];
+    ["Next collection", next_payment_on ? <Day of={next_payment_on} /> : "none"],
+  ] satisfies Figure[];
 
 /** A button for each currency in which something is open and an instrument can collect. */
 export function PayNow({ payer }: { payer: Payer }) {
@@ -127,47 +127,42 @@ function PaymentProgress({ payer, reference }: { payer: Payer; reference: string
   );
 }
 
-/** The books on a customer's own page; nothing where there are none. */
-export function OwnBooks({ state, onChange }: { state: ReturnType<typeof usePayers>; onChange(): void }) {
-  const payers = state.value?.filter(hasBooks) ?? [];
-  const hasCheckout = useLoad(() => call("Collection.GetCollectionSettings"), []).value?.checkout;
+/** A payer's open bills on the customer's own page, with the ways to pay them. */
+export function OpenBills({ payer, hasCheckout }: { payer: Payer; hasCheckout: boolean }) {
+  const isOverdue = payer.items.some((item) => item.state === "overdue");
+  const canPayHere =
+    hasCheckout || payer.instruments.some(({ kind, state }) => kind !== "transfer" && state !== "dead");
   return (
-    <Offers onClose={onChange}>
-      <Failure of={state.problem} />
-      {payers.map((payer) => (
+    <Card
+      title={`Open bills${whose(payer)}`}
+      actions={
         <>
-          {whose(payer) && <h2>Payer {payer.payer}</h2>}
-          <Figures of={payer.balances.flatMap(balanceFigures)} />
-          <Card
-            title={`Open bills${whose(payer)}`}
-            actions={
-              <>
-                <PayNow payer={payer} />
-                {hasCheckout && <CheckoutButtons payer={payer} />}
-              </>
-            }
-          >
-            {hasCheckout && needsAuthentication(payer) && (
-              <Notice tone="warn">
-                Your bank asked you to confirm the last card payment, so it did not go through. Choose “Pay by card” to
-                pay and confirm.
-              </Notice>
-            )}
-            <Table
-              label={`Open bills${whose(payer)}`}
-              rows={payer.items.filter((own) => isOwed(own) && isOpen(own))}
-              empty="No open bills."
-              columns={[
-                { name: "Description", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
-                { name: "Due", cell: (own) => <DayAndState day={own.due} state={own.state} /> },
-                { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
-                { name: "Outstanding", as: "number", cell: (own) => amountIn(own.open, own.currency) },
-              ]}
-            />
-          </Card>
+          <PayNow payer={payer} />
+          {hasCheckout && <PayByCardButtons payer={payer} />}
         </>
-      ))}
-    </Offers>
+      }
+    >
+      {hasCheckout && needsAuthentication(payer) && (
+        <Notice tone="warn">
+          Your bank asked you to confirm the last card payment, so it did not go through. Choose “Pay by card” to pay
+          and confirm.
+        </Notice>
+      )}
+      {isOverdue && !canPayHere && (
+        <Notice tone="warn">Please pay the overdue bills. Each bill's PDF has the payment instructions.</Notice>
+      )}
+      <Table
+        label={`Open bills${whose(payer)}`}
+        rows={payer.items.filter((own) => isOwed(own) && isOpen(own))}
+        empty="No open bills."
+        columns={[
+          { name: "Description", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
+          { name: "Due", cell: (own) => <DayAndState day={own.due} state={own.state} /> },
+          { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
+          { name: "Outstanding", as: "number", cell: (own) => amountIn(own.open, own.currency) },
+        ]}
+      />
+    </Card>
   );
 }
 
@@ -178,7 +173,7 @@ function needsAuthentication({ payments, items }: Payer) {
   return latest?.code === "authentication_required" && items.some(isUnpaid);
 }
 
-const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` for ${payer.payer}`);
+export const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` for ${payer.payer}`);
 
 /** On a small screen the state stands under the day, in place of its own column. */
 export const DayAndState = ({ day, state }: { day: string; state: string }) => (

@@ -1,8 +1,11 @@
 // All customers, and one of them: its months, bills, accounts and contract.
 import { useState } from "preact/hooks";
-import { call, may } from "../api";
+import { call, may, type Schemas } from "../api";
 import { Offers } from "../confirm";
 import { CreditForm } from "../forms/credit";
+import { EndCustomerForm } from "../forms/end-customer";
+import { CouponForm, TopUpForm } from "../forms/grants";
+import { InvoiceForm } from "../forms/invoices";
 import { SubscriptionOffers } from "../forms/subscription";
 import { changed, link, type Query, useLoad } from "../hooks";
 import { count, monthName, number } from "../numbers";
@@ -23,7 +26,7 @@ import {
   Time,
   yamlOf,
 } from "../ui";
-import { BillList, SoFar, Terms } from "./account";
+import { Allowances, BillList, Plans, SoFar, useAllowances, useSubscriptions } from "./account";
 import { Feed, Watches } from "./feed";
 import { Payments } from "./payments";
 import { Profile, SignUp } from "./profile";
@@ -156,9 +159,29 @@ export function Customer({ customer, query }: { customer: string; query: Query }
           <CreditForm of={own} />
         </Opener>
       )}
+      {may("Amendments.TopUp") && (
+        <Opener label="Top up…" title={`Top-up for ${customer}`} onClose={refresh}>
+          <TopUpForm of={own} />
+        </Opener>
+      )}
+      {may("Amendments.GrantCoupon") && (
+        <Opener label="Grant coupon…" title={`Coupon for ${customer}`} onClose={refresh}>
+          <CouponForm of={own} />
+        </Opener>
+      )}
+      {may("Invoices.Create") && (
+        <Opener label="New invoice…" title={`One-off invoice for ${customer}`} onClose={refresh}>
+          <InvoiceForm of={own} />
+        </Opener>
+      )}
       {may("Access.CreateLink") && (
         <Opener label="Customer link…" title={`Self-service link for ${customer}`}>
           <Links customer={customer} />
+        </Opener>
+      )}
+      {may("Offboarding.End") && (
+        <Opener label="End customer…" title={`End ${customer}`} onClose={() => (refresh(), state.reload())}>
+          <EndCustomerForm customer={customer} />
         </Opener>
       )}
     </>
@@ -210,13 +233,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
                 <SoFar customer={customer} cycles={own!.cycles.map((cycle) => cycle.cycle)} revision={revision} />
                 <div class="columns wide-first">
                   <BillList customer={customer} revision={revision} />
-                  <Terms
-                    customer={customer}
-                    revision={revision}
-                    planActions={(phases) => (
-                      <SubscriptionOffers customer={customer} catalogue={own!.catalogue} phases={phases} />
-                    )}
-                  />
+                  <Terms of={own!} revision={revision} />
                 </div>
               </Offers>
             )}
@@ -224,6 +241,19 @@ export function Customer({ customer, query }: { customer: string; query: Query }
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function Terms({ of: { customer, catalogue }, revision }: { of: Schemas["Hierarchy"]; revision: number }) {
+  const [plans, left] = [useSubscriptions(customer, revision), useAllowances(customer, revision)];
+  const actions = plans.value && (
+    <SubscriptionOffers customer={customer} catalogue={catalogue} subscriptions={plans.value.subscriptions} />
+  );
+  return (
+    <div class="stack">
+      <Plans state={plans} actions={actions} />
+      <Allowances of={left.value} />
+    </div>
   );
 }
 
@@ -263,6 +293,14 @@ function Contract({ customer, version }: { customer: string; version: number }) 
   );
 }
 
+const PERMISSIONS = {
+  credits: "Buy credit",
+  plans: "Choose a plan",
+  cancel: "Cancel a plan",
+  offers: "Subscribe to a seller's offer",
+  address: "Edit the address",
+};
+
 function Links({ customer }: { customer: string }) {
   const create = async ({ days }: Record<string, string>) => {
     const { path, token } = await call("Access.CreateLink", { customer, days: Number(days) });
@@ -275,11 +313,21 @@ function Links({ customer }: { customer: string }) {
       </>
     );
   };
-  const revoke = async () => (
-    <Notice tone="good">
-      {count((await call("Access.RevokeLinks", { customer })).tokens.length, "link")} revoked.
-    </Notice>
-  );
+  const createSession = async (allowed: Record<string, string>) => {
+    const { path, expires_at } = await call("SelfService.CreateSession", { customer, allow: Object.keys(allowed) });
+    return (
+      <>
+        <Copy text={location.origin + path} />
+        <p>
+          The link expires on <Time at={expires_at} />.
+        </p>
+      </>
+    );
+  };
+  const revoke = async () => {
+    await call("Access.RevokeLinks", { customer });
+    return <Notice tone="good">All links of {customer} were revoked.</Notice>;
+  };
   return (
     <>
       <Form submit="Create link" action={create}>
@@ -290,6 +338,17 @@ function Links({ customer }: { customer: string }) {
         <Field label="Expires after (days)">
           <input name="days" type="number" min={1} max={90} defaultValue="7" required />
         </Field>
+      </Form>
+      <hr />
+      <Form submit="Create one-hour link" action={createSession}>
+        <fieldset>
+          <legend>A one-hour link can also allow these changes, if the catalogue offers them</legend>
+          {Object.entries(PERMISSIONS).map(([name, text]) => (
+            <label key={name}>
+              <input type="checkbox" name={name} /> {text}
+            </label>
+          ))}
+        </fieldset>
       </Form>
       <hr />
       <Form submit="Revoke all links" tone="danger" action={revoke} />

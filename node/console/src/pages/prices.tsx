@@ -6,7 +6,7 @@ import { Changes } from "../forms/changes";
 import { DocumentForm } from "../forms/document-form";
 import { changed, link, type Query, useLoad } from "../hooks";
 import { cycleOr, monthAfter, monthName, number, thisMonth } from "../numbers";
-import { Card, Code, Field, Input, Loaded, Page, Select, Table, yamlOf } from "../ui";
+import { Card, Code, Day, Field, Input, Loaded, Page, Select, Table, yamlOf } from "../ui";
 
 /** A document has the fields that `reckoner schema` prints. */
 type Document = Record<string, any>;
@@ -107,7 +107,7 @@ function Catalogue({
         .includes(query.q?.toLowerCase() ?? ""),
     );
   const fee = (own: Document) =>
-    `${own.amount}${own.per_seat ? " per seat" : ""}${own.period === "once" ? ", one-time" : `, every ${own.period ?? "month"}`}`;
+    `${own.amount ?? own.tiers.map((tier: Document) => tier.amount).join(" / ")}${own.per_seat ? " per seat" : ""}${own.period === "once" ? ", one-time" : `, every ${own.period ?? "month"}`}`;
   return (
     <Loaded state={state}>
       {([document, before]) => (
@@ -227,21 +227,29 @@ function Catalogue({
 /** A plain rate and plain tiers in words; any other price as it is written, so that nothing of it is hidden. */
 function Price({ of, pools = [] }: { of: Document; pools?: Document[] }) {
   const hasOnly = (own: Document, fields: string[]) => Object.keys(own).every((field) => fields.includes(field));
+  const changes: Document[] = of.changes ?? [];
   const isPlain =
-    hasOnly(of, ["id", "model", "rate", "tiers"]) &&
-    (of.tiers ?? []).every((tier: Document) => hasOnly(tier, ["up_to", "rate"]));
+    hasOnly(of, ["id", "name", "model", "rate", "tiers", "changes"]) &&
+    [of, ...changes].flatMap(({ tiers = [] }) => tiers).every((tier: Document) => hasOnly(tier, ["up_to", "rate"]));
+  const rates = ({ rate, tiers }: Document) =>
+    tiers?.map((tier: Document) => (
+      <div>
+        <strong>{tier.rate}</strong> {tier.up_to ? `up to ${number(tier.up_to)}` : `above that (${of.model})`}
+      </div>
+    )) ?? <strong>{rate}</strong>;
   return (
     <>
-      {"unit" in of || (isPlain && !of.tiers) ? (
-        <strong>{of.rate}</strong>
-      ) : !isPlain ? (
-        <Code text={yamlOf(of)} />
+      {"unit" in of || isPlain ? (
+        <>
+          {rates(of)}
+          {changes.map((change) => (
+            <div>
+              from <Day of={change.from.slice(0, 10)} />: {rates(change)}
+            </div>
+          ))}
+        </>
       ) : (
-        of.tiers.map((tier: Document) => (
-          <div>
-            <strong>{tier.rate}</strong> {tier.up_to ? `up to ${number(tier.up_to)}` : `above that (${of.model})`}
-          </div>
-        ))
+        <Code text={yamlOf(of)} />
       )}
       {pools.map((pool) => (
         <div class="quiet">

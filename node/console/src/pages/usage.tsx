@@ -1,6 +1,8 @@
-// What a meter counted: a chart, the same as a table, and the call that answers it.
+// A customer's costs, and what a meter counted: a chart, the same as a table, and the call that answers it.
+import { useState } from "preact/hooks";
 import { asCurl, call, may, requestOf, type Schemas } from "../api";
 import { Chart } from "../chart";
+import { CostChart } from "../cost-chart";
 import { filter, type Query, useLoad } from "../hooks";
 import { descending, groups, monthAfter, number, sum, thisMonth } from "../numbers";
 import { Bar, Card, Copy, Input, Loaded, Notice, Opener, Page, Select, sentence, Table } from "../ui";
@@ -16,6 +18,7 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
     [!query.customer],
   );
   const customer = fixed ?? query.customer ?? first.value ?? "";
+  const [isAboutMeter] = useState(!!query.meter);
   const meters = useLoad(() => metersOf(customer), [customer]);
   const [from, meter] = [query.from ?? `${thisMonth()}-01`, query.meter ?? meters.value?.[0]];
   const to = query.to ?? (/^\d{4}-\d\d/.test(from) ? `${monthAfter(from.slice(0, 7), 1)}-01` : "");
@@ -56,9 +59,15 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
       lead="Quantities are in the meter's unit."
       actions={actions}
     >
-      <Card>
+      {!fixed && (
         <div class="filters">
-          {!fixed && <Input label="Customer" name="customer" value={customer} />}
+          <Input label="Customer" name="customer" value={customer} />
+        </div>
+      )}
+      {/* A link to one meter, such as that of a bill's line, leads straight to its quantities. */}
+      {customer && !isAboutMeter && <CostChart customer={customer} />}
+      <Card title="Usage of one meter">
+        <div class="filters">
           <Select
             label="Meter"
             name="meter"
@@ -85,6 +94,7 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
           )
         }
       </Loaded>
+      {customer && isAboutMeter && <CostChart customer={customer} />}
     </Page>
   );
 }

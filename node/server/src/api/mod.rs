@@ -7,6 +7,7 @@ mod invoicing;
 pub(crate) mod metering;
 mod receivables;
 mod reports;
+mod self_service;
 
 pub use admin::{backup, cluster, health, internal, metrics, nodes};
 pub use customers::{accounts, catalogue, documents};

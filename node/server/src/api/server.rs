@@ -29,7 +29,7 @@ use super::guard::{self, Guard, Hosts};
 use super::invoicing::bills;
 use super::invoicing::invoices;
 use super::invoicing::numbers;
-use super::metering::{authorizations, usage};
+use super::metering::{authorizations, costs, usage};
 use super::pages;
 use super::receivables::collection;
 use super::receivables::events;
@@ -167,6 +167,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::profiles::service(profiles::ProfilesService(context.clone())),
         rpc::amendments::service(grants::AmendmentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
+        rpc::costs::service(costs::CostsService(context.clone())),
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::numbers::service(numbers::NumbersService(context.clone())),
         rpc::offboarding::service(offboarding::OffboardingService(context.clone())),
@@ -176,6 +177,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::collection::service(collection::CollectionService(context.clone())),
         rpc::receivables::service(reports::receivables::ReceivablesService(context.clone())),
         rpc::sellers::service(super::receivables::sellers::SellersService(context.clone())),
+        rpc::self_service::service(super::self_service::service::SelfServiceApi(context.clone())),
         rpc::events::service(events::EventsService(context.clone())),
         rpc::plans::service(super::customers::plans::PlansService(context.clone())),
         rpc::test_clock::service(super::admin::test_clock::TestClockService(context.clone())),

@@ -36,11 +36,19 @@ const THIRD_FIELDS: &[(&str, &str)] = &[
     (r#""keep_included":true"#, "keep_included"),
     (r#""invoiced":[{"#, "grants.invoiced"),
     (r#""sign_up":{"#, "sign_up"),
+    (r#""layout":"compact""#, "issuer.layout"),
+    (r#""Credits applied":""#, "words.Credits applied"),
+    (r#""Credit remaining":""#, "words.Credit remaining"),
+    (r#""self_service":{"#, "self_service"),
+    (r#""agreements":[""#, "grants.agreements"),
     (r#""after_payment":true"#, "auto_top_up.after_payment"),
     (r#","restarts":""#, "restarts"),
     (r#""features":{""#, "features"),
     (r#""caps":[{"#, "caps"),
     (r#""deny":true"#, "deny"),
+    (r#""per_seat":true,"model":""#, "fees.tiers"),
+    (r#""at_period_end":true"#, "at_period_end"),
+    (r#"Z","parent":""#, "subscriptions.parent"),
 ];
 
 /// Checks the canonical JSON of some documents.

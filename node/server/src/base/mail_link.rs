@@ -8,6 +8,8 @@ use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 
 pub const PREFIX: &str = "rk_link_";
 
+const PURPOSE: &str = "links in emails";
+
 /// A link outlasts the usual 30 days to pay.
 pub const LIFETIME: i64 = 60 * DAY;
 
@@ -23,25 +25,32 @@ impl MailLink {
     /// The signature, and then the time and the customer.
     pub fn token(&self, secret: &Secret) -> String {
         let content = format!("{} {}", self.issued_at.0 / SECOND, self.customer);
-        format!(
-            "{PREFIX}{}",
-            URL_SAFE_NO_PAD.encode([signature(secret, &content).as_bytes(), content.as_bytes()].concat())
-        )
+        format!("{PREFIX}{}", sign(secret, PURPOSE, &content))
     }
 
     /// `None` unless this cluster has signed the token.
     pub fn of_token(token: &str, secret: &Secret) -> Option<MailLink> {
-        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
-        let (signed, content) = bytes.split_at_checked(blake3::OUT_LEN)?;
-        // blake3 compares its hashes in constant time.
-        let content = str::from_utf8(content).ok().filter(|content| signature(secret, content) == *signed)?;
+        let content = verify(secret, PURPOSE, token.strip_prefix(PREFIX)?)?;
         let (second, customer) = content.split_once(' ')?;
         Some(MailLink { customer: customer.to_owned(), issued_at: Timestamp(second.parse::<i64>().ok()? * SECOND) })
     }
 }
 
-fn signature(secret: &Secret, content: &str) -> blake3::Hash {
-    blake3::keyed_hash(&secret.derive("links in emails"), content.as_bytes())
+/// The signature and the content, in a form that fits a URL.
+pub(super) fn sign(secret: &Secret, purpose: &str, content: &str) -> String {
+    URL_SAFE_NO_PAD.encode([signature(secret, purpose, content).as_bytes(), content.as_bytes()].concat())
+}
+
+/// The content of a text that [`sign`] has made for the same purpose.
+pub(super) fn verify(secret: &Secret, purpose: &str, text: &str) -> Option<String> {
+    let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+    let (signed, content) = bytes.split_at_checked(blake3::OUT_LEN)?;
+    // blake3 compares its hashes in constant time.
+    str::from_utf8(content).ok().filter(|content| signature(secret, purpose, content) == *signed).map(str::to_owned)
+}
+
+fn signature(secret: &Secret, purpose: &str, content: &str) -> blake3::Hash {
+    blake3::keyed_hash(&secret.derive(purpose), content.as_bytes())
 }
 
 #[cfg(test)]

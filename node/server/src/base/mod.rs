@@ -22,6 +22,7 @@ pub mod net;
 #[doc(hidden)]
 pub mod process;
 pub mod refused_records;
+pub(crate) mod session_link;
 #[doc(hidden)]
 pub mod test_clock;
 pub mod tls;

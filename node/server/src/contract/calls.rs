@@ -140,8 +140,10 @@ mod tests {
             for route in &call.routes {
                 assert!(route.names().all(|field| input.get_field_by_name(field).is_some()), "{route:?}");
                 let is_usage = ["Usage", "Authorizations"].contains(&call.method.parent_service().name());
-                // Previews have documents as their body, and only read.
-                let reads = route.verb == "GET" || name.ends_with("Effect") || name.ends_with("CheckText");
+                // Previews only read. A short-lived link is not stored, and the audit records of its changes name its
+                // creator.
+                let stores_nothing = ["Effect", "CheckText", "PreviewPlan", "CreateSession"];
+                let reads = route.verb == "GET" || stores_nothing.iter().any(|ending| name.ends_with(ending));
                 assert!(reads || rule.audited || is_usage, "{name} changes something unaudited");
             }
         }

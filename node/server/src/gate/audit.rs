@@ -40,7 +40,7 @@ const TEXT_MAX: usize = 128;
 const ITEMS_MAX: usize = 4;
 
 /// The handlers of these calls pass their one command through `Caller::audited`, or call [`record_in_metadata`].
-const CUSTOMER_CALLS: [&str; 9] = [
+const CUSTOMER_CALLS: [&str; 12] = [
     "Documents.PutCustomer",
     "Profiles.Create",
     "Bills.ChangeSubscription",
@@ -50,6 +50,9 @@ const CUSTOMER_CALLS: [&str; 9] = [
     "Amendments.TopUp",
     "Amendments.SetAutoTopUp",
     "Amendments.StopAutoTopUp",
+    "SelfService.BuyCredits",
+    "SelfService.ChangePlan",
+    "SelfService.AcceptOffer",
 ];
 
 /// Changes tokens or the audit log, wherever the meta group is led.

@@ -37,6 +37,11 @@ pub const CALLER_WATCHES_MAX: usize = 128;
 /// entries a customer must not push out.
 const CUSTOMER_CHANGES_MAX: u32 = 20;
 
+/// The same for all short-lived links of one customer together, because each visit brings a new one.
+const SESSION_CHANGES_MAX: u32 = 60;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
 /// Calls a second of one link to a customer's page.
 pub const LINK_CALLS_PER_SECOND: u32 = 30;
 
@@ -49,7 +54,7 @@ pub enum CallerKind {
     Secret,
     Token,
     Jwt,
-    /// A customer who has followed the link in an email.
+    /// A customer with a signed link: one from an email, or a short-lived one.
     MailLink,
 }
 
@@ -88,16 +93,25 @@ pub(super) struct CallerAccount {
     pub grant: Grant,
     pub calls: Rate,
     pub records: Rate,
-    changes: Rate,
+    changes: Arc<Rate>,
     watches: Arc<Semaphore>,
 }
 
 impl CallerAccount {
     pub fn new(token: Token) -> Arc<CallerAccount> {
+        let is_customer = token.grant.as_ref().is_some_and(|grant| grant.roles.contains(&Role::Customer.into()));
+        let changes = Rate::within(HOUR, if is_customer { CUSTOMER_CHANGES_MAX } else { 0 });
+        CallerAccount::with_changes(token, Arc::new(changes))
+    }
+
+    /// The limit on changes that a customer's short-lived links share.
+    pub fn session_changes() -> Arc<Rate> {
+        Arc::new(Rate::within(HOUR, SESSION_CHANGES_MAX))
+    }
+
+    pub fn with_changes(token: Token, changes: Arc<Rate>) -> Arc<CallerAccount> {
         let grant = token.grant.clone().unwrap_or_default();
         let (calls, records) = (Rate::new(grant.calls_per_second), Rate::new(grant.records_per_second));
-        let is_customer = grant.roles.contains(&Role::Customer.into());
-        let changes = Rate::within(Duration::from_secs(3_600), if is_customer { CUSTOMER_CHANGES_MAX } else { 0 });
         Arc::new(CallerAccount {
             token,
             grant,
@@ -134,6 +148,11 @@ pub(crate) fn split_conditional<T>(request: Request<T>) -> Result<(Caller, T), A
 /// The time by which tokens end: one wrong clock must not end them all on its node.
 pub fn now(context: &Context) -> Timestamp {
     clock_sync::read(context, &context.voters()).map_or_else(|| context.clock.now(), |reading| reading.now)
+}
+
+/// The time by which stored tokens and JWTs expire. A test clock does not move it, so a test keeps its credentials.
+pub fn token_time(context: &Context) -> Timestamp {
+    context.real_time(now(context))
 }
 
 impl Caller {
@@ -300,12 +319,9 @@ impl Caller {
 
     /// Counts a call that goes into the audit log.
     pub(super) fn take_change(&self) -> Result<(), ApiError> {
-        let why = || {
-            format!(
-                "a link to a customer's billing page is limited to {CUSTOMER_CHANGES_MAX} changes \
-            per hour; try again later"
-            )
-        };
+        let most = self.account.changes.most;
+        let why =
+            || format!("a link to a customer's billing page is limited to {most} changes per hour; try again later");
         self.account.changes.take(1).map_err(|wait| ApiError::rate_limited(why(), wait))
     }
 
@@ -327,7 +343,8 @@ impl Caller {
                 None => return ended("was revoked"),
             },
         };
-        match end.filter(|end| now(context).0 >= *end) {
+        let clock = if matches!(self.kind, CallerKind::MailLink) { now } else { token_time };
+        match end.filter(|end| clock(context).0 >= *end) {
             Some(end) => ended(&format!("expired at {}", Timestamp(end))),
             None => Ok(()),
         }

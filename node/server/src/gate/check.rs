@@ -14,6 +14,7 @@ use reckoner_sdk::proto::{Grant, Reach, Role, Token};
 use reckoner_sdk::trust::credentials::MISTYPED;
 use reckoner_sdk::trust::token::{PREFIX, TokenText};
 use reckoner_sdk::wording::role_name;
+use reckoner_shard::base::time::Timestamp;
 use tokio::time::{Instant, timeout};
 use tonic::metadata::MetadataMap;
 
@@ -25,6 +26,7 @@ use super::rates::Rate;
 use crate::base::error::ApiError;
 use crate::base::mail_link::{self, MailLink};
 use crate::base::net::Peer;
+use crate::base::session_link::{self, SessionLink};
 use crate::base::tls::Proof;
 use crate::contract::calls::Call;
 use crate::peers::calls;
@@ -49,6 +51,8 @@ pub struct Gate {
     of_secret: Arc<CallerAccount>,
     /// By the id of the token, which stands for one grant for ever.
     accounts: Mutex<BTreeMap<String, Arc<CallerAccount>>>,
+    /// By customer.
+    session_changes: Mutex<BTreeMap<String, Arc<Rate>>>,
     guesses: Mutex<BTreeMap<IpAddr, Rate>>,
     provider: Provider,
     refusals: RefusalLog,
@@ -56,8 +60,8 @@ pub struct Gate {
 
 impl Gate {
     pub fn new(context: Arc<Context>) -> Gate {
-        let (accounts, guesses, provider, refusals) = Default::default();
-        Gate { context, of_secret: CallerAccount::of_secret(), accounts, guesses, provider, refusals }
+        let (accounts, session_changes, guesses, provider, refusals) = Default::default();
+        Gate { context, of_secret: CallerAccount::of_secret(), accounts, session_changes, guesses, provider, refusals }
     }
 
     /// Finds out who makes a call, and checks that a call of that kind is open to it at all. No body has been read.
@@ -145,7 +149,7 @@ impl Gate {
         caller.take_change()?;
 
         // A node that does not hear the cluster may not know of a revocation. It takes usage and reads, and no change.
-        if caller.kind == CallerKind::Token {
+        if matches!(caller.kind, CallerKind::Token | CallerKind::MailLink) {
             self.learn_latest().await?;
             self.noting(caller, call, caller.check_valid(&self.context))?;
         }
@@ -191,11 +195,15 @@ impl Gate {
             (_, Some(text)) if text.starts_with(mail_link::PREFIX) => {
                 (CallerKind::MailLink, self.account_of_link(text, peer.address)?)
             }
+            (_, Some(text)) if text.starts_with(session_link::PREFIX) => {
+                (CallerKind::MailLink, self.account_of_session(text, peer.address)?)
+            }
             (_, Some(text)) if text.starts_with(PREFIX) => {
                 (CallerKind::Token, self.account_of(text, peer.address).await?)
             }
             (_, Some(jwt)) => {
-                let token = Box::pin(self.provider.verify(&self.context.config, jwt, caller::now(&self.context))).await;
+                let token =
+                    Box::pin(self.provider.verify(&self.context.config, jwt, caller::token_time(&self.context))).await;
                 (
                     CallerKind::Jwt,
                     CallerAccount::new(token.map_err(|error| self.guess(peer.address).err().unwrap_or(error))?),
@@ -225,26 +233,37 @@ impl Gate {
             self.guess(from)?;
             return Err(ApiError::unauthenticated("the link is not valid; open it again from the email"));
         };
-        let (id, name) = (format!("mail-{:.16}", blake3::hash(text.as_bytes()).to_hex()), "link-in-email".to_owned());
-        let (roles, customers) = (vec![Role::Customer.into()], vec![customer]);
-        let token = Token {
-            id: id.clone(),
-            name,
-            grant: Some(Grant {
-                roles,
-                customers,
-                calls_per_second: caller::LINK_CALLS_PER_SECOND,
-                ..Grant::default()
-            }),
-            created_at_ns: Some(issued_at.0),
-            expires_at_ns: Some(issued_at.0 + mail_link::LIFETIME),
-            ..Token::default()
+        let id = format!("mail-{:.16}", blake3::hash(text.as_bytes()).to_hex());
+        let lifetime = [issued_at, Timestamp(issued_at.0 + mail_link::LIFETIME)];
+        let token = Token { name: "link-in-email".to_owned(), ..link_token(&id, customer, lifetime) };
+        Ok(self.cached_account(id, || CallerAccount::new(token)))
+    }
+
+    fn account_of_session(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {
+        let Some(link) = SessionLink::of_token(text, &self.context.secret) else {
+            self.guess(from)?;
+            return Err(ApiError::unauthenticated("the link is not valid; open the billing page again"));
         };
+        let SessionLink { customer, allow, creator, issued_at, expires_at } = link;
+        let changes = {
+            let mut all = self.session_changes.lock();
+            if all.len() > 2 * TOKENS_MAX {
+                all.clear();
+            }
+            all.entry(customer.clone()).or_insert_with(CallerAccount::session_changes).clone()
+        };
+        let id = format!("session-{:.32}", blake3::hash(text.as_bytes()).to_hex());
+        let name = format!("link-from-{creator}");
+        let token = Token { name, allow, ..link_token(&id, customer, [issued_at, expires_at]) };
+        Ok(self.cached_account(id, || CallerAccount::with_changes(token, changes)))
+    }
+
+    fn cached_account(&self, id: String, new: impl FnOnce() -> Arc<CallerAccount>) -> Arc<CallerAccount> {
         let mut accounts = self.accounts.lock();
         if accounts.len() > 2 * TOKENS_MAX {
             accounts.clear();
         }
-        Ok(accounts.entry(id).or_insert_with(|| CallerAccount::new(token)).clone())
+        accounts.entry(id).or_insert_with(new).clone()
     }
 
     async fn account_of(&self, text: &str, from: IpAddr) -> Result<Arc<CallerAccount>, ApiError> {
@@ -295,6 +314,18 @@ impl Gate {
         let node = self.context.node;
         let unsure = || format!("node {node} cannot reach its cluster to check whether the token is valid; try again");
         is_current.then_some(()).ok_or_else(|| ApiError::access_unsure(unsure()))
+    }
+}
+
+/// The token that stands for a signed link to a customer's page.
+fn link_token(id: &str, customer: String, [from, until]: [Timestamp; 2]) -> Token {
+    let (roles, customers) = (vec![Role::Customer.into()], vec![customer]);
+    Token {
+        id: id.to_owned(),
+        grant: Some(Grant { roles, customers, calls_per_second: caller::LINK_CALLS_PER_SECOND, ..Grant::default() }),
+        created_at_ns: Some(from.0),
+        expires_at_ns: Some(until.0),
+        ..Token::default()
     }
 }
 

@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 59] = [
+const TABLE: [(&str, Confinement, &str); 62] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows Authorizations.Authorize Authorizations.Release"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars TestClock.Show"),
@@ -75,9 +75,12 @@ const TABLE: [(&str, Confinement, &str); 59] = [
     ("O", Closed, "Cluster.SwitchDemoNode"),
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit Access.ReadCustomerAudit"),
-    ("RBAC", ByCustomer, "Payments.ListPayers Sellers.ListSales Invoices.List"),
+    ("RBAC", ByCustomer, "Payments.ListPayers Sellers.ListSales Invoices.List Costs.Query"),
     ("RBA", ByCustomer, "Sellers.ListAgreements"),
     ("BC", ByCustomer, "Payments.Pay"),
+    ("B", ByCustomer, "SelfService.CreateSession"),
+    ("BC", ByCustomer, "SelfService.ListChoices SelfService.BuyCredits SelfService.PreviewPlan"),
+    ("BC", ByCustomer, "SelfService.ChangePlan SelfService.AcceptOffer SelfService.SetAddress"),
     ("B", ByCustomer, "Payments.SetPayer Payments.PutInstrument Payments.RemoveInstrument Payments.PutHold"),
     ("B", ByCustomer, "Payments.RemoveHold Payments.Receive Payments.PayBack Payments.ReportPayment"),
     ("B", ByCustomer, "Payments.WriteOff Payments.Uphold Events.PutWatch Events.RemoveWatch"),
@@ -185,6 +188,8 @@ async fn gate_says(client: &Client, call: &'static Call, customer: &str) -> &'st
     let answer = stub.server_streaming_encoded(&call.path, request).await;
     match answer.map_err(|status| Error::from_status(&status)) {
         Err(Error::Refused { code, .. }) if code == "UNAUTHENTICATED" => "UNAUTHENTICATED",
+        // The service checks a link's `allow` and the catalogue; `tests/finance/test_customer_page.py` covers that.
+        Err(Error::Refused { detail, .. }) if detail.contains("does not allow") => "passes",
         Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => "FORBIDDEN",
         Err(Error::Refused { detail, .. }) if detail.ends_with("for this token") => "not its customer",
         Err(error) if error.to_string().contains("changes per hour") => "too many changes",

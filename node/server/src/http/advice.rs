@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// `C` stands for a customer's path, and `P` for a payer's. A longer command comes before its prefix.
-const ROUTES: [(&str, &str); 33] = [
+const ROUTES: [(&str, &str); 34] = [
     ("accounts list", "GET /v1/customers"),
     ("accounts show", "GET /v1/accounts/{account}"),
     ("bank place", "PUT /v1/bank/entries/{entry}"),
@@ -36,6 +36,7 @@ const ROUTES: [(&str, &str); 33] = [
     ("subscriptions list --yaml", "GET C/documents"),
     ("subscriptions list", "GET C/subscriptions"),
     ("token create", "POST /v1/tokens"),
+    ("token revoke", "DELETE /v1/tokens/{name}"),
     ("validate", "POST /v1/documents/check"),
     ("work list", "GET /v1/work"),
 ];

@@ -1,5 +1,5 @@
-//! The `idempotency-key` header of a call that has no key field of its own. The metadata group stores the first successful
-//! reply, and a repetition gets that reply without running again.
+//! The `idempotency-key` header of a call that has no key field of its own. The metadata group stores the first
+//! successful reply, and a repetition gets that reply without running again.
 
 use std::sync::Arc;
 

@@ -279,7 +279,7 @@ impl Book {
             return Answer::refused(RefusalClass::Hard, "exceeds_payment");
         }
 
-        match order.token.as_str() {
+        match order.token.split_once(':').map_or(order.token.as_str(), |(behaviour, _)| behaviour) {
             "tok_no_funds" => Answer::refused(RefusalClass::Soft, "51"),
             "tok_stolen" => Answer::refused(RefusalClass::Hard, "43"),
             "tok_objects" => Answer::refused(RefusalClass::Objected, "MS02"),

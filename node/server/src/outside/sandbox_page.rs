@@ -52,7 +52,8 @@ pub(super) fn order_of(id: &str, checkout: &AdapterCheckout, token: &str) -> Opt
         source_provider_id: None,
         is_hosted: true,
     });
-    Some(Order { instrument: name.to_owned(), token: token.to_owned(), is_hosted: true, ..order })
+    // As at a real provider, each saved card has a token of its own.
+    Some(Order { instrument: name.to_owned(), token: format!("{token}:{id}"), is_hosted: true, ..order })
 }
 
 pub(super) fn html(checkout: &AdapterCheckout, is_declined: bool) -> String {

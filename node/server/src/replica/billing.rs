@@ -9,10 +9,10 @@ use bytes::Bytes;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec;
-use reckoner_shard::billing::cycle::{Cycles, Late, post};
+use reckoner_shard::billing::cycle::{Cycles, Late, Status, post};
 use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund_under;
 use reckoner_shard::billing::sales::Sale;
@@ -115,6 +115,21 @@ impl Source {
         }
         Ok(estimates)
     }
+}
+
+/// The cycle in which usage counts `now`, or the last cycle of a customer that has left.
+pub(crate) fn current_cycle(view: &View, root: &AccountId, now: Timestamp) -> Result<CycleId, Refusal> {
+    let cycles = view.cycles(root)?;
+    let current = cycles.calendar.cycle_at(now).max(cycles.open);
+    Ok(cycles.last().map_or(current, |last| last.min(current)))
+}
+
+/// Whether a cycle's issued bills are all that it charges. A closed cycle is rated again only for late or unpriced
+/// usage; a credit that became free does not reopen it.
+pub(crate) fn is_final(view: &View, root: &AccountId, cycle: CycleId) -> Result<bool, Refusal> {
+    let cycles = view.cycles(root)?;
+    let may_have_more = cycles.late.contains_key(&cycle) || view.unpriced_series(root, cycle) > 0;
+    Ok(cycles.status(cycle, view.stamp) == Status::Issued && !may_have_more && !view.is_busy(root).unwrap_or(false))
 }
 
 /// The source of a cycle's bills, once everything that it needs is here. What is known now looks at balances as they

@@ -270,7 +270,11 @@ impl Shard {
         let is_newer = |command: &Command| match command {
             Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
             Command::Books(books)
-                if matches!(books.action, SlotAction::Watch { rule: Some(WatchRule::LowBalance { .. }), .. }) =>
+                if matches!(
+                    books.action,
+                    SlotAction::Watch { rule: Some(WatchRule::LowBalance { .. }), .. }
+                        | SlotAction::SubscriptionEvents { .. }
+                ) =>
             {
                 self.machine_version() < THIRD_MACHINE
             }

@@ -12,6 +12,10 @@ use crate::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
 /// Starts a sandbox and makes it the payment provider, unless the settings name one.
 pub(crate) async fn start_sandbox(config: &mut Config, clock: Arc<TestClock>) -> Result<Option<Sandbox>, BadSetting> {
     if config.payment_provider.is_some() {
+        tracing::warn!(
+            "the payment provider does not follow the test clock, and rejects payments whose deadline has passed in real \
+             time; unset `payment_provider` to use the node's own sandbox"
+        );
         return Ok(None);
     }
     let (listen, book) = (([127, 0, 0, 1], 0).into(), config.data_dir.join("sandbox-book.jsonl"));

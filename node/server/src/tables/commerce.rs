@@ -49,7 +49,7 @@ pub struct CommerceState {
     /// When the first node with an SMTP server started. Earlier events cause no email.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mail_since: Option<Timestamp>,
-    /// By customer: the links in emails up to this time are revoked.
+    /// By customer: the signed links up to this time are revoked.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub links_revoked: BTreeMap<String, Timestamp>,
 }

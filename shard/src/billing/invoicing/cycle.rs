@@ -197,6 +197,10 @@ pub struct ScheduleProgress {
     pub purchases: Option<(u32, i64)>,
     /// The latest cycle that was searched for shortfalls.
     pub shortfall: Option<CycleId>,
+    /// The day since 1970 up to which subscription events were raised, if more are to come.
+    pub(crate) events_until: Option<i32>,
+    /// A sign-up or a call has started a subscription, so renewals raise events even on terms that allow a bulk close.
+    pub(crate) reports_renewals: bool,
 }
 
 /// Bytes of a reason that are kept.

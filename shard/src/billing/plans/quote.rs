@@ -69,7 +69,11 @@ pub fn quote(
         false => None,
     };
 
-    let advance = advance_increase(before.input, [before.terms.expanded, after.terms.expanded], (id, day), memory)?;
+    // An end credits the add-ons too, if the same payer has paid for them.
+    let plans = contracts[1].into_iter().flat_map(Contract::plans).map(|(plan, _)| plan);
+    let affected = plans.filter(|plan| plan.ends_with(id) && hierarchy.payer_of(plan.who.account(), cycle) == payer);
+    let ids = Vec::from_iter(affected.map(|plan| plan.id.as_str()));
+    let advance = advance_increase(before.input, [before.terms.expanded, after.terms.expanded], (&ids, day), memory)?;
     Ok(Quote {
         due: Money(advance + withheld),
         usage_due,
@@ -82,7 +86,7 @@ pub fn quote(
 /// The advance fees of a subscription to a plan in a cycle, up to and including a local day, as its payer pays them.
 pub fn charged_ahead(input: &FoldInput<'_>, subscription: &str, day: Timestamp) -> Result<Money, FoldError> {
     let Scenario { input, terms } = Scenario::new(input, input.contract);
-    advance_increase(input, [None, terms.expanded], (subscription, day), &mut FoldMemory::default()).map(Money)
+    advance_increase(input, [None, terms.expanded], (&[subscription], day), &mut FoldMemory::default()).map(Money)
 }
 
 impl<'a> Scenario<'a> {
@@ -96,11 +100,11 @@ impl<'a> Scenario<'a> {
     }
 }
 
-/// The increase of a subscription's advance fees from the first expanded contract to the second.
+/// The increase of some subscriptions' advance fees from the first expanded contract to the second.
 fn advance_increase(
     input: FoldInput<'_>,
     contracts: [Option<Contract>; 2],
-    (id, day): (&str, Timestamp),
+    (ids, day): (&[&str], Timestamp),
     memory: &mut FoldMemory,
 ) -> Result<i128, FoldError> {
     let input =
@@ -109,10 +113,10 @@ fn advance_increase(
         let contract @ Some(_) = contract.as_ref() else { return Ok(0) };
         let (input, plans) = (FoldInput { contract, ..input.clone() }, PlanTerms::default());
         let (bills, _) = fold_under((&input, CounterOrder::Any), (contract, &plans), memory)?;
-        let overflow = || FoldError::Overflow { what: format!("the charge for subscription {id}") };
+        let overflow = || FoldError::Overflow { what: format!("the charge for subscription {}", ids.join(" and ")) };
         checked_sum(bills.iter().map(|bill| bill.payable)).map(|total| total.0).ok_or_else(overflow)
     };
-    let is_its_fee = |fee: &Subscription| fee.id.as_str().rsplit_once('/').is_some_and(|(plan, _)| plan == id);
+    let is_its_fee = |fee: &Subscription| fee.id.as_str().rsplit_once('/').is_some_and(|(plan, _)| ids.contains(&plan));
     let mut bought = contracts.map(|whole| Some(advance_terms(&input, whole?, |fee| fee.at_once || is_its_fee(fee))));
     let increase = payable(&bought[1])? - payable(&bought[0])?;
 

@@ -7,6 +7,7 @@ use crate::base::calendar::Calendar;
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
 use crate::books::ledger::{ItemKey, PaymentId};
 use crate::books::notify::event::EventKind;
 use crate::books::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
@@ -141,6 +142,11 @@ impl Session<'_> {
     /// The change of the purchase that was just paid could not be made, so its money is free.
     pub fn release_advance(&mut self, paid: &WaitingPurchase) {
         self.payer.advances.pop_if(|own| own.payment == paid.payment);
+    }
+
+    /// Frees the money of a cycle's paid purchases.
+    pub(crate) fn release_advances(&mut self, cycle: CycleId) {
+        self.payer.advances.retain(|advance| advance.purpose != AdvancePurpose::Purchase(cycle));
     }
 
     /// Lets the advances settle a bill that has their purchases. What it does not need of them is free.

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
+use crate::base::money::{Money, Quantity};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::sales::ListingKey;
 use crate::books::cash::instrument::InstrumentState;
@@ -134,6 +134,41 @@ pub enum EventKind {
         action: Box<str>,
         amount: Option<(Money, Currency)>,
     },
+    /// It replaces `Subscription` from machine version 3 on, except for a purchase that is dropped.
+    PlanSubscription(Box<SubscriptionEvent>),
+}
+
+/// A plan subscription has started, renewed, changed or ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SubscriptionEvent {
+    pub id: Box<str>,
+    pub transition: Transition,
+    pub from: Day,
+    /// This and the following fields describe the subscription when the event is raised.
+    pub plan: Box<str>,
+    pub seats: Quantity,
+    pub status: Box<str>,
+    pub account: AccountId,
+    pub parent: Option<Box<str>>,
+    pub renews_on: Option<Day>,
+    pub ends_on: Option<Day>,
+    /// The plan and the seats of a scheduled switch.
+    pub next: Option<(Box<str>, Quantity)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Transition {
+    Start,
+    Renewal,
+    End,
+    /// A call, with its action and its price.
+    Request(Box<str>, Money, Currency),
+    /// A trial has given way to the first paid period.
+    TrialEnd,
+    /// Another plan, number of seats or status has taken effect, by a schedule or by a document.
+    Update,
 }
 
 /// A sale whose amount or collected part has changed.

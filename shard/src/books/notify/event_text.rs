@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::event::{Event, EventKind, PaymentSummary, SaleChange};
+use super::event::{Event, EventKind, PaymentSummary, SaleChange, SubscriptionEvent, Transition};
 use crate::base::id::AccountId;
-use crate::books::cash::payment::{Direction, PaymentState};
+use crate::base::payment_terms::CLEAR;
+use crate::books::cash::instrument::InstrumentState;
+use crate::books::cash::payment::{Direction, PaymentState, RefusalClass};
 use crate::books::ledger::ItemKey;
 
 /// The event types of machine version 1. [`event_types`] lists all.
@@ -41,6 +43,7 @@ pub fn event_types() -> Vec<&'static str> {
     [
         &EVENT_TYPES[..],
         &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected", "customer.created", "grant.changed"],
+        &["subscription.started", "subscription.renewed", "subscription.ended"],
     ]
     .concat()
 }
@@ -72,6 +75,12 @@ impl Event {
             EventKind::Withheld { .. } => "dispute.withheld",
             EventKind::Instrument { .. } => "instrument.changed",
             EventKind::Subscription { .. } => "subscription.changed",
+            EventKind::PlanSubscription(event) => match event.transition {
+                Transition::Start => "subscription.started",
+                Transition::Renewal => "subscription.renewed",
+                Transition::End => "subscription.ended",
+                Transition::Request(..) | Transition::TrialEnd | Transition::Update => "subscription.changed",
+            },
             EventKind::SignUp => "customer.created",
             EventKind::Grant { .. } => "grant.changed",
             EventKind::Signal(_) => "signal.raised",
@@ -103,7 +112,7 @@ impl Event {
                 let due = due.filter(|_| payable.0 > 0).map(|day| format!(", due {day}")).unwrap_or_default();
                 format!("{} is issued: {}{due}", self.name(&ItemKey::Bill(*number)), payable.in_currency(*currency))
             }
-            EventKind::BillSettled { item, .. } => format!("nothing of {} is open any more", self.name(item)),
+            EventKind::BillSettled { item, .. } => format!("{} is settled", self.name(item)),
             EventKind::BillOpened { item, open, currency } => {
                 format!("{} of {} are open again", open.in_currency(*currency), self.name(item))
             }
@@ -117,16 +126,23 @@ impl Event {
                 format!("{} of {} are {what}", sum.in_currency(*currency), self.name(item))
             }
             EventKind::Opening { name, amount, currency } => {
-                format!("{name} is taken over: {}", amount.in_currency(*currency))
+                format!("opening balance {name}: {}", amount.in_currency(*currency))
             }
 
             // Payments say who has them and why they failed.
             EventKind::Payment(own) => {
                 let is_out = own.direction == Direction::Out;
-                let state = own.state.word_of(own.direction);
-                let why =
-                    own.failure.as_ref().map(|(class, code)| format!(" ({})", [class.word(), code].join(" ").trim()));
-                let (what, amount) = (if is_out { "payback" } else { "payment" }, own.amount.in_currency(own.currency));
+                let state = match own.state.word_of(own.direction) {
+                    "refused" => "declined",
+                    "dropped" => "cancelled",
+                    word => word,
+                };
+                let why = own.failure.as_ref().map(|(class, code)| match &**code {
+                    "" => format!(": {}", explanation(*class)),
+                    code => format!(": {} (reason code {code})", explanation(*class)),
+                });
+                let (what, amount) =
+                    (if is_out { "cash refund" } else { "payment" }, own.amount.in_currency(own.currency));
                 format!("{what} {} of {amount} is {state}{}", own.id, why.unwrap_or_default())
             }
             EventKind::Dispute(own, dispute) => format!("the dispute of payment {} is {}", own.id, dispute.word()),
@@ -141,13 +157,32 @@ impl Event {
                 format!("payment {payment} costs {}", amount.in_currency(*currency))
             }
             EventKind::Instrument { name, state } => {
-                format!("instrument {name} is {}", state.map_or("removed", |state| state.word()))
+                let change = match state {
+                    None => "was removed",
+                    Some(InstrumentState::New) => "was added",
+                    Some(InstrumentState::Good) => "has made a successful payment",
+                    Some(InstrumentState::Weak) => "had a soft decline",
+                    Some(InstrumentState::Dead) => "is unusable",
+                };
+                format!("payment method {name} {change}")
             }
 
-            EventKind::Step { step, before, .. } => format!("the payer goes from {before} to {step}"),
+            EventKind::Step { step, before, .. } if **step == *CLEAR => {
+                format!("dunning has ended; the payer's dunning level was '{before}'")
+            }
+            EventKind::Step { step, overdue, .. } => {
+                let amounts = Vec::from_iter(overdue.iter().map(|(amount, currency)| amount.in_currency(*currency)));
+                let overdue = if amounts.is_empty() {
+                    String::new()
+                } else {
+                    format!(", with {} overdue", amounts.join(" and "))
+                };
+                format!("the payer's dunning level is now '{step}'{overdue}")
+            }
             EventKind::Hold { name, until: Some(until) } => format!("hold {name} stops collection until {until}"),
             EventKind::Hold { name, until: None } => format!("hold {name} has ended"),
             EventKind::Subscription { id, action, from, .. } => format!("subscription {id}: {action} from {from}"),
+            EventKind::PlanSubscription(event) => event.text(),
             EventKind::SignUp => "the customer has signed up".to_owned(),
             EventKind::Grant { id, action, amount } => {
                 let amount = amount.map(|(amount, currency)| format!(" of {}", amount.in_currency(currency)));
@@ -157,9 +192,12 @@ impl Event {
             EventKind::BankEntry { id, day, amount, currency, text } => {
                 format!("bank entry {id} of {day}: {} {text}", amount.in_currency(*currency))
             }
-            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unplaced again"),
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unmatched again"),
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
-                format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
+                format!(
+                    "bank entry {id} is {}",
+                    if *is_providers { "a provider payout" } else { "not a customer payment" }
+                )
             }
             EventKind::Sale(SaleChange { number, listing, sale, collected, .. }) => {
                 let ([sale, collected], bill) = (
@@ -223,6 +261,7 @@ impl Event {
                 "subscription": id, "action": action, "from": from.to_string(), "due": due.digits(*currency),
                 "currency": currency,
             }),
+            EventKind::PlanSubscription(event) => event.data(),
             EventKind::Signal(signal) => {
                 let facts = signal.facts.iter().map(|(name, value)| (&**name, value));
                 let all = [("detector", &signal.detector)].into_iter().chain(facts).chain([("text", &signal.text)]);
@@ -265,5 +304,54 @@ impl Event {
 
     fn name(&self, item: &ItemKey) -> String {
         self.payer.as_ref().map(|payer: &AccountId| item.name(payer)).unwrap_or_default()
+    }
+}
+
+impl SubscriptionEvent {
+    fn text(&self) -> String {
+        let SubscriptionEvent { id, from, plan, seats, status, .. } = self;
+        match &self.transition {
+            Transition::Start => format!("subscription {id} to plan {plan} started on {from}"),
+            Transition::Renewal => format!("subscription {id} to plan {plan} renewed on {from}"),
+            Transition::End => format!("subscription {id} to plan {plan} ended on {from}"),
+            Transition::TrialEnd => format!("the trial of subscription {id} to plan {plan} ended on {from}"),
+            Transition::Update => {
+                format!("subscription {id} changed on {from}: plan {plan}, seats {seats}, status {status}")
+            }
+            Transition::Request(action, ..) => {
+                let next =
+                    self.next.as_ref().filter(|(next, _)| next != plan).map(|(next, _)| format!(", then {next}"));
+                format!("subscription {id}: {action} from {from} (plan {plan}{})", next.unwrap_or_default())
+            }
+        }
+    }
+
+    fn data(&self) -> Value {
+        let (action, due) = match &self.transition {
+            Transition::Request(action, due, currency) => (Some(&**action), Some((due.digits(*currency), currency))),
+            Transition::TrialEnd => (Some("trial_end"), None),
+            Transition::Update => (Some("update"), None),
+            Transition::Start | Transition::Renewal | Transition::End => (None, None),
+        };
+        let ((due, currency), (next_plan, next_seats)) =
+            (due.unzip(), self.next.as_ref().map(|(plan, seats)| (plan, seats.to_string())).unzip());
+        let [renews_on, ends_on] = [self.renews_on, self.ends_on].map(|day| day.map(|day| day.to_string()));
+        json!({
+            "subscription": self.id, "action": action, "from": self.from.to_string(), "due": due, "currency": currency,
+            "plan": self.plan, "seats": self.seats.to_string(), "status": self.status, "account": self.account,
+            "parent": self.parent, "renews_on": renews_on, "ends_on": ends_on, "next_plan": next_plan,
+            "next_seats": next_seats,
+        })
+    }
+}
+
+fn explanation(class: RefusalClass) -> &'static str {
+    match class {
+        RefusalClass::Soft => "a temporary decline",
+        RefusalClass::Hard => "the payment method is unusable",
+        RefusalClass::Objected => "the payer disputes it",
+        RefusalClass::Limit => "the payment method has reached a limit",
+        RefusalClass::Lost => "it never reached the provider",
+        RefusalClass::Minimum => "the amount is below the provider's minimum",
     }
 }

@@ -35,6 +35,7 @@ impl SubscriptionRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(hidden)]
+#[expect(clippy::large_enum_variant, reason = "a command holds one, and boxes it")]
 pub enum ChangeRequest {
     Subscription(SubscriptionRequest),
     Grant(GrantRequest),
@@ -42,6 +43,10 @@ pub enum ChangeRequest {
     EndGrant {
         id: String,
         until: Option<CycleId>,
+    },
+    /// Accepts the public offer of a seller's service.
+    Agreement {
+        service: String,
     },
 }
 

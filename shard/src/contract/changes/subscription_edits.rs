@@ -7,11 +7,29 @@ use crate::base::time::Timestamp;
 use crate::contract::document::SubscriptionStatus::{Cancelled, Reinstated};
 use crate::contract::document::{ChangeDocument, ContractDocument, SubscriptionDocument};
 use crate::contract::subscription::{SubscribedItem, Subscription};
-use crate::contract::timeline::{Phase, timeline};
+use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::pricing::catalogue::Catalogue;
 
 /// From this many changes on one day, a change overwrites the previous one if it repeats all of its fields.
 const DAILY_CHANGES_KEPT: usize = 8;
+
+impl SubscriptionRequest {
+    /// The subscriptions of a contract that the request names, with their parents and their add-ons.
+    pub(crate) fn related(&self, contract: &ContractDocument) -> Vec<SubscriptionDocument> {
+        let parent = if let SubscriptionRequest::Start(new) = self { new.parent.as_deref() } else { None };
+        let is_named =
+            |known: &&SubscriptionDocument| parent.into_iter().chain([self.target().0]).any(|id| known.is_called(id));
+        let named = Vec::from_iter(contract.subscriptions.iter().filter(is_named));
+        let is_related = |known: &&SubscriptionDocument| {
+            named.iter().any(|other| {
+                other.id == known.id
+                    || other.parent.as_ref() == Some(&known.id)
+                    || known.parent.as_ref() == Some(&other.id)
+            })
+        };
+        contract.subscriptions.iter().filter(is_related).cloned().collect()
+    }
+}
 
 /// Edits the plan subscriptions of one contract version.
 pub(crate) struct SubscriptionEditor<'a, 'c> {
@@ -28,24 +46,31 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         let mut named = Vec::from_iter((0..all.len()).filter(|at| all[*at].is_called(name)));
         named.sort_by_key(|at| all[*at].from);
         if let SubscriptionRequest::Start(new) = request {
-            return self.start(new, &named);
+            let parent = new.parent.as_ref().map(|parent| self.running(parent, day)).transpose()?;
+            let at_once = new.at_once || parent.is_some_and(|parent| parent.at_once);
+            let parent = parent.map(|parent| parent.id.clone());
+            return self.start(&SubscriptionDocument { parent, at_once, ..new.clone() }, &named);
         }
 
         let current = named.iter().rposition(|at| all[*at].from <= day).unwrap_or_default();
         let Some(&at) = named.get(current) else {
             let detail = format!(
-                "customer '{}' has no plan subscription '{name:.128}'; check the id with 'subscriptions list', or \
-                 start the subscription",
+                "customer '{}' has no plan subscription with the id '{name:.128}'; start one, or set `id` to one of \
+                 the customer's subscriptions",
                 self.document.root
             );
             return Err(Refusal::new(Reason::NotFound, detail));
         };
-        if all[at].to.is_some_and(|to| to < day) {
+        let parent = all.iter().find(|other| Some(&other.id) == all[at].parent.as_ref());
+        if all[at].to.into_iter().chain(parent.map(|parent| self.end_of(parent))).any(|end| end < day) {
             return Err(conflict(format!("subscription {name} ended before {}; start a new subscription", day.date())));
         }
         let restart = named.get(current + 1).map(|next| all[*next].from);
         match request {
-            SubscriptionRequest::Change(_, change) => self.change(at, change),
+            SubscriptionRequest::Change(_, change) => {
+                let at_period_end = change.at_period_end && self.would_skip_period(&all[at], change);
+                self.change(at, &ChangeDocument { at_period_end, ..change.clone() })
+            }
             _ => self.end(at, day)?,
         }
         match restart.filter(|restart| *restart < self.end_of(&self.document.subscriptions[at])) {
@@ -72,13 +97,42 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         self.phases(subscription).last().map_or(subscription.from, |last| last.span.end())
     }
 
+    /// The subscription that calls know by a `name`, and that runs on a day.
+    fn running(&self, name: &str, day: Timestamp) -> Result<&SubscriptionDocument, Refusal> {
+        let mut named = self.document.subscriptions.iter().filter(|known| known.is_called(name));
+        let found = named.find(|known| known.from <= day && day < self.end_of(known));
+        found.ok_or_else(|| {
+            let detail = format!(
+                "customer '{}' has no subscription '{name:.128}' that runs on {}; check `parent`, or start that \
+                 subscription before its add-on",
+                self.document.root,
+                day.date()
+            );
+            Refusal::new(Reason::NotFound, detail)
+        })
+    }
+
+    /// Whether a change needs `at_period_end` to keep the period that is running on its day.
+    fn would_skip_period(&self, known: &SubscriptionDocument, change: &ChangeDocument) -> bool {
+        let phases_with = |at_period_end: Option<bool>| {
+            let mut changed = known.clone();
+            changed.changes.retain(|earlier| earlier.from <= change.from);
+            changed
+                .changes
+                .extend(at_period_end.map(|at_period_end| ChangeDocument { at_period_end, ..change.clone() }));
+            self.phases(&changed)
+        };
+        let immediate = phases_with(Some(false));
+        [None, Some(true)].into_iter().all(|other| first_difference(&immediate, &phases_with(other)).is_some())
+    }
+
     /// `named` are the subscriptions that already have the id, oldest first.
     fn start(&mut self, new: &SubscriptionDocument, named: &[usize]) -> Result<usize, Refusal> {
         let all = &self.document.subscriptions;
         let Some(&latest) = named.last() else { return Ok(self.push(new.clone())) };
         let is_repeated = |at: &&usize| {
             let known = &all[**at];
-            let start = if known.restarts.is_some() { restart_of(new, known.id.clone()) } else { new.clone() };
+            let start = if known.restarts.is_some() { restart_of(new, known, known.id.clone()) } else { new.clone() };
             let is_same = start == SubscriptionDocument { to: None, changes: Vec::new(), ..known.clone() };
             let is_cancelled = known.cancellation().is_some_and(|cancellation| cancellation.from <= new.from);
             !is_cancelled && (is_same || known.to.is_none() && known.changes.contains(&reinstatement(new)))
@@ -92,26 +146,32 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             let number = known.id.rsplit_once('~').and_then(|(_, number)| number.parse::<u16>().ok()).unwrap_or(1);
             let mut ids = (u32::from(number) + 1..).map(|number| format!("{}~{number}", new.id));
             let id = ids.find(|id| all.iter().all(|other| other.id != *id)).expect("the numbers do not end");
-            return Ok(self.push(restart_of(new, id)));
+            return Ok(self.push(restart_of(new, known, id)));
         }
 
         // The period is already paid for, so the subscription continues instead of being charged again.
         let is_ending = known.cancellation().map_or(known.to.is_some(), |cancellation| cancellation.from <= new.from);
         if !is_ending || new.from < known.from {
+            let phases = self.phases(known);
+            let phase = phases.iter().rfind(|phase| phase.span.from <= new.from).or(phases.first());
+            let plan = phase.map(|phase| phase.plan.name.as_str()).or(known.plan.as_deref()).unwrap_or_default();
             return Err(conflict(format!(
-                "subscription {} already exists and started on {}; change that subscription, or use a different id",
-                new.id,
-                known.from.date()
+                "customer '{}' is already subscribed to plan {plan}, from {}; to switch plans, change that \
+                 subscription; to add a second plan, start it with an `id` other than '{}'",
+                self.document.root,
+                known.from.date(),
+                new.id
             )));
         }
         let account = known.account.as_ref().or(known.payer.as_ref()).unwrap_or(&self.document.root);
         if new.account.as_ref().is_some_and(|new| new != account)
             || new.at_once && !known.at_once
+            || new.parent.is_some() && new.parent != known.parent
             || new.trial_until.is_some_and(|day| Some(day) != known.trial_until)
         {
             return Err(conflict(format!(
-                "subscription {} runs until {} with another `account`, `at_once` or `trial_until`; omit that field, or \
-                 start the subscription on that day",
+                "subscription {} runs until {} with another `account`, `at_once`, `parent` or `trial_until`; omit that \
+                 field, or start the subscription on that day",
                 new.id,
                 end.date()
             )));
@@ -160,20 +220,21 @@ impl<'c> SubscriptionEditor<'_, 'c> {
     }
 }
 
-/// A returning customer gets a second trial only if the request asks for one.
-fn restart_of(new: &SubscriptionDocument, id: String) -> SubscriptionDocument {
+/// A returning customer is billed as promptly as before, and gets a second trial only if the request asks for one.
+fn restart_of(new: &SubscriptionDocument, earlier: &SubscriptionDocument, id: String) -> SubscriptionDocument {
     let (restarts, trial_until) = (Some(new.id.clone()), new.trial_until.or(Some(new.from)));
-    SubscriptionDocument { id, restarts, trial_until, ..new.clone() }
+    SubscriptionDocument { id, restarts, trial_until, at_once: new.at_once || earlier.at_once, ..new.clone() }
 }
 
 fn reinstatement(new: &SubscriptionDocument) -> ChangeDocument {
     let (plan, seats) = (new.plan.clone(), new.seats.clone());
-    ChangeDocument { from: new.from, plan, seats, status: Some(Reinstated), settle: None }
+    ChangeDocument { from: new.from, plan, seats, status: Some(Reinstated), ..ChangeDocument::default() }
 }
 
 fn overrides(later: &ChangeDocument, earlier: &ChangeDocument) -> bool {
-    let fields =
-        |change: &ChangeDocument| (change.plan.is_some(), change.seats.is_some(), change.settle, change.status);
+    let fields = |change: &ChangeDocument| {
+        (change.plan.is_some(), change.seats.is_some(), change.trial_until.is_some(), change.settle, change.status)
+    };
     later.status.is_none() && fields(later) == fields(earlier)
 }
 

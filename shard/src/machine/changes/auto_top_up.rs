@@ -37,7 +37,8 @@ impl View {
         let (root, (payer, purchase)) =
             (source.hierarchy.root.clone(), self.top_up_purchase(proposal, documents, blobs)?);
         let data = self.slot_of_root(&root)?;
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs, now: self.stamp, cluster };
+        let keeper =
+            Bookkeeper { catalogues: &self.catalogues, blobs, now: self.stamp, cluster, machine: self.machine };
         let key = (data.root_number(&root)?, payer.clone());
         let may_buy = keeper.session(data, &key, &source.catalogue).may_buy_automatically(&purchase);
         let action = SlotAction::Payer { root, payer, action: PayerAction::Buy(purchase.into()) };

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::revision::{Reviser, Revision, newest_catalogue};
+use super::subscription_events::SubscriptionCall;
 use crate::base::id::{AccountId, Currency};
 use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::CycleId;
 use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::books::day::Day;
 use crate::books::notify::event::EventKind;
 use crate::books::payer::Purchase;
-use crate::contract::changes::request::{ChangeRequest, CustomerChange};
+use crate::contract::changes::request::{ChangeRequest, CustomerChange, SubscriptionRequest};
 use crate::contract::grant_request::{Benefit, GrantRequest};
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
@@ -52,7 +52,9 @@ impl State {
         let Some(effective) = revision.effective else { return Ok(Done::Unchanged) };
 
         // Nothing is rejected from here on.
-        event_of(change, &revision, (effective, currency)).into_iter().for_each(|event| self.tell(root, event));
+        grant_event(change, &revision, currency).into_iter().for_each(|event| self.tell(root, event));
+        let request = if let ChangeRequest::Subscription(request) = &change.request { Some(request) } else { None };
+        let before = request.and_then(|_| self.subscriber(root));
         let row = self.root_mut(root)?.0.row_mut(number);
         let (checked_on, today) = (row.purchases_checked_on(stamp), row.hierarchy.calendar.local(stamp));
         for (draft, (version, _)) in revision.drafts.iter().zip(&revision.versions) {
@@ -63,12 +65,19 @@ impl State {
         row.past_grants.extend(&revision.past_grants);
         let had_failed = !row.cycles.unbillable.is_empty();
         Arc::make_mut(&mut row.cycles).retry_unbillable();
+        if let Some(request) = request {
+            if matches!(request, SubscriptionRequest::Start(_)) {
+                self.report_renewals(root);
+            }
+            let call = SubscriptionCall { id: &revision.subject, effective, quote: change.quote.clone() };
+            self.raise_subscription_events(root, before.as_ref(), Some(call));
+        }
 
         // A new contract version makes a purchase run due, unless the change has left nothing for it.
         let needs_run = match (&change.request, change.top_up()) {
             (ChangeRequest::Subscription(_), _) => {
                 let mut plans = revision.versions[0].1.plans();
-                effective <= today && plans.any(|(plan, _)| plan.at_once && plan.id.as_str() == revision.subject)
+                effective <= today && plans.any(|(plan, _)| plan.at_once && plan.ends_with(&revision.subject))
             }
             (_, Some((_, amount))) => self.invoice_top_up((change, &revision), amount, effects).is_none(),
             _ => false,
@@ -89,7 +98,9 @@ impl State {
     ) {
         match done {
             Done::Enrolled { same, refused } if same.is_empty() && refused.is_empty() => {
-                self.tell(root, EventKind::SignUp)
+                self.tell(root, EventKind::SignUp);
+                self.report_renewals(root);
+                self.raise_subscription_events(root, None, None);
             }
             Done::Enrolled { .. } | Done::Unchanged => return,
             _ => {}
@@ -102,16 +113,9 @@ impl State {
     }
 }
 
-fn event_of(
-    change: &CustomerChange,
-    revision: &Revision,
-    (effective, currency): (Timestamp, Currency),
-) -> Option<EventKind> {
+fn grant_event(change: &CustomerChange, revision: &Revision, currency: Currency) -> Option<EventKind> {
     let (action, amount) = match &change.request {
-        ChangeRequest::Subscription(request) => {
-            let ((action, due, currency), id) = (change.quote.clone()?, request.target().0.into());
-            return Some(EventKind::Subscription { id, action, from: Day::of(effective), due, currency });
-        }
+        ChangeRequest::Subscription(_) => return None,
         ChangeRequest::Grant(GrantRequest::Clause(grant)) => match grant.benefit {
             Benefit::Credit(amount, _) => ("credit", Some(amount)),
             Benefit::AmountOff(amount) => ("coupon", Some(amount)),
@@ -121,6 +125,7 @@ fn event_of(
         ChangeRequest::Grant(GrantRequest::AutoTopUp { rule: Some(_), .. }) => ("set_auto_top_up", None),
         ChangeRequest::Grant(GrantRequest::AutoTopUp { rule: None, .. }) => ("stop_auto_top_up", None),
         ChangeRequest::EndGrant { .. } => ("end", None),
+        ChangeRequest::Agreement { .. } => ("agreement", None),
     };
     let id = change.top_up().map_or(revision.subject.as_str(), |(id, _)| id).into();
     Some(EventKind::Grant { id, action: action.into(), amount: amount.map(|amount| (amount, currency)) })

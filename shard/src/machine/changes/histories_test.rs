@@ -33,7 +33,7 @@ fn amend(store: &mut TestBillStore, request: &ChangeRequest) -> bool {
         ChangeRequest::Grant(request) => {
             view.grant(&root, request, store.shard.stamp.cycle(), blobs).map(|made| made.0)
         }
-        ChangeRequest::EndGrant { .. } => unreachable!(),
+        ChangeRequest::EndGrant { .. } | ChangeRequest::Agreement { .. } => unreachable!(),
     };
     let Ok(amendment) = amendment else { return false };
     if amendment.effective.is_some() {

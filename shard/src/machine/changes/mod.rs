@@ -6,6 +6,7 @@ mod execution;
 pub mod proposal;
 mod purchases;
 mod revision;
+mod subscription_events;
 mod top_up_invoice;
 mod v2;
 

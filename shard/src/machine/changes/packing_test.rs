@@ -137,5 +137,5 @@ fn only_hashes_that_can_be_computed_are_omitted() {
 #[test]
 fn the_packed_bytes_are_pinned() {
     let bytes = packed_bytes(&mut after_a_month().shard.state).unwrap();
-    assert_eq!((bytes.len(), &hex(blake3::hash(&bytes).as_bytes())[..16]), (709, "a646bf0bd57f9017"));
+    assert_eq!((bytes.len(), &hex(blake3::hash(&bytes).as_bytes())[..16]), (716, "c7cafafb1e5cf052"));
 }

@@ -177,6 +177,13 @@ impl Proposal {
         self.revision.terms(row, self.change.cycle, catalogue)
     }
 
+    /// The customer as it is in `row`, with the contract versions of the change.
+    pub fn applied_to(&self, row: &RootRow) -> RootRow {
+        let mut row = row.clone();
+        self.revision.versions.iter().for_each(|(version, _)| row.add_version(version.clone()));
+        row
+    }
+
     pub fn grant(&self) -> GrantSummary {
         self.revision.grant()
     }

@@ -55,7 +55,7 @@ impl State {
         };
         let is_made = done.is_ok_and(|done| done != Done::Unchanged);
         let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
-        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
+        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster, machine: self.machine };
         let data = &mut self.slots[usize::from(command.slot.0)].as_mut().expect("the command has just changed it").data;
 
         let customer = data.roots[key.0].name().clone();

@@ -102,6 +102,7 @@ impl Reviser<'_> {
             ChangeRequest::EndGrant { id, until } => {
                 self.end_grant(id, until.unwrap_or(self.change.cycle.next()), &mut revision)?
             }
+            ChangeRequest::Agreement { service } => self.accept_offer(service, &mut revision)?,
         }
 
         for Draft { effective, before, after, warnings } in &mut revision.drafts {
@@ -137,7 +138,7 @@ impl Reviser<'_> {
         match &self.change.request {
             ChangeRequest::Subscription(request) => self.row.hierarchy.calendar.cycle_of(request.target().1),
             ChangeRequest::Grant(GrantRequest::Clause(grant)) => grant.effective.unwrap_or(self.change.cycle),
-            ChangeRequest::Grant(_) => self.change.cycle,
+            ChangeRequest::Grant(_) | ChangeRequest::Agreement { .. } => self.change.cycle,
             ChangeRequest::EndGrant { .. } => self.row.cycles.open,
         }
     }
@@ -212,7 +213,7 @@ impl Reviser<'_> {
             // A scheduled version may omit a subscription that would have ended by then.
             named.retain(|earlier| before.subscriptions.iter().all(|listed| listed.id != earlier.id));
             after.subscriptions.append(&mut named);
-            named.extend(after.subscriptions.iter().filter(|known| known.is_called(name)).cloned());
+            named = request.related(after);
 
             let mut editor = SubscriptionEditor { document: after, catalogue, calendar };
             let at = editor.apply(request)?;
@@ -242,7 +243,8 @@ impl Reviser<'_> {
         // A grant with the id of a shared clause would replace that clause.
         let merged = row.with_shared_clauses(&draft.before, first.max(draft.effective), catalogue)?;
         let terms = merged.as_ref().unwrap_or(&draft.before);
-        revision.subject = request.add_to(&mut draft.after, (terms, &row.past_grants), self.change.cycle)?;
+        let services = &catalogue.sign_up.prepaid_services;
+        revision.subject = request.add_to(&mut draft.after, (terms, &row.past_grants), services, self.change.cycle)?;
         let id = revision.subject.as_str();
         if draft.after == draft.before {
             return Ok(());
@@ -301,6 +303,16 @@ impl Reviser<'_> {
         }
         revision.effective = Some(row.hierarchy.calendar.start(until));
         Ok(())
+    }
+
+    fn accept_offer(&self, service: &str, revision: &mut Revision) -> Result<(), Refusal> {
+        revision.subject = service.to_owned();
+        revision.drafts.iter_mut().for_each(|draft| draft.after.accept_offer(service));
+        if revision.drafts.iter().all(|draft| draft.after == draft.before) {
+            return Ok(());
+        }
+        let start = *revision.effective.insert(self.row.hierarchy.calendar.start(self.change.cycle));
+        self.check_date(&revision.drafts[0].before, "the offer cannot be accepted", start)
     }
 
     /// A change starts in an open cycle, before the customer and its contract end.

@@ -155,7 +155,7 @@ impl State {
         let result = BillingRunResult { cycle, index, bills, postings, archive: None };
         cycles.finish_run(&result, self.stamp).expect("the run was just started");
         let new = newest_bills(cycles, number, &billed).expect("the run has a bill");
-        Bookkeeper { catalogues, blobs, now: self.stamp, cluster: 0 }.book(&mut live.data, new);
+        Bookkeeper { catalogues, blobs, now: self.stamp, cluster: 0, machine: self.machine }.book(&mut live.data, new);
         emit(slot, cycle, body, effects);
         effects.push(Effect::TopUpInvoiced);
         Some(())

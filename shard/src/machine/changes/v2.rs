@@ -23,7 +23,7 @@ impl Reviser<'_> {
         let (root, earliest) = (&self.change.root, self.row.next_effective());
         match self.change.request {
             _ if revision.effective.is_none() => Ok(()),
-            ChangeRequest::EndGrant { .. } => Err(needs_upgrade()),
+            ChangeRequest::EndGrant { .. } | ChangeRequest::Agreement { .. } => Err(needs_upgrade()),
             _ if self.first_cycle() < earliest => {
                 let detail = format!(
                     "customer '{root}' has a contract version that starts in {earliest}; make the change from that \

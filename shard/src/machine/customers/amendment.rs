@@ -11,7 +11,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
-use crate::contract::document::{ClauseDocument, ContractDocument};
+use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
 use crate::contract::subscription::Subscriber;
 use crate::contract::terms::Contract;
 use crate::contract::timeline::{Phase, first_difference, timeline};
@@ -62,10 +62,10 @@ impl RootRow {
         catalogue: Option<&Catalogue>,
     ) -> Result<Cow<'j, [u8]>, Refusal> {
         let Some(replaced) = replaced.and_then(document_of) else { return Ok(Cow::Borrowed(json)) };
-        let (effective, mut written) = (document.effective.max(self.next_effective()), document.clone());
+        let (effective, written) = (document.effective.max(self.next_effective()), document.clone());
         if let Some(catalogue) = catalogue.filter(|_| replaced.until.is_none_or(|until| effective < until)) {
             let calendar = &self.hierarchy.calendar;
-            let editor = SubscriptionEditor { document: &mut written, catalogue, calendar };
+            let editor = SubscriptionEditor { document: &mut replaced.clone(), catalogue, calendar };
             document.inherit_subscriptions(&replaced, &|known| editor.end_of(known) >= calendar.start(effective));
         }
         if replaced.grants.is_empty() && *document == written {
@@ -98,10 +98,15 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     if !document.grants.is_empty() || rules.clone().next().is_some() {
         check_upgraded(machine)?;
     }
-    let mut subscriptions = document.subscriptions.iter();
+    let is_newer = |plan: &SubscriptionDocument| {
+        plan.restarts.is_some()
+            || plan.parent.is_some()
+            || plan.changes.len() > SUBSCRIPTION_CHANGES_MAX
+            || plan.changes.iter().any(|change| change.trial_until.is_some() || change.at_period_end)
+    };
     if rules.any(|rule| rule.after_payment)
         || document.grants.top_ups.iter().any(|top_up| top_up.count.is_some())
-        || subscriptions.any(|plan| plan.restarts.is_some() || plan.changes.len() > SUBSCRIPTION_CHANGES_MAX)
+        || document.subscriptions.iter().any(is_newer)
     {
         return Err(needs_upgrade());
     }

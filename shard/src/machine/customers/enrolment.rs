@@ -138,6 +138,7 @@ impl State {
         start.check_trial()?;
 
         // Nothing is refused from here on.
+        let (now, raises_events) = (self.stamp, self.machine >= THIRD_MACHINE);
         let live = self.slot_mut(slot, generation)?;
         new.catalogue = catalogue_number(live, &new.profile.catalogue);
         live.opens.push(new.first.ordinal());
@@ -151,6 +152,9 @@ impl State {
         if !start.is_plain() {
             start.write_to(live.row_mut(number));
             live.opens[number as usize] = live.data.roots[number].open_ordinal();
+        }
+        if raises_events && live.data.roots[number].plain().is_none() {
+            live.row_mut(number).skip_subscription_events(now);
         }
         if let Some(profile) = profile {
             self.put_profile(slot, number, profile);

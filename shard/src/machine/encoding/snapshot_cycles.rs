@@ -60,6 +60,8 @@ pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles 
             purchases_version: cycles.schedule.purchases.map(|(version, _)| version),
             purchases_day: cycles.schedule.purchases.map_or(0, |(_, day)| day),
             shortfall: cycles.schedule.shortfall.map(|cycle| cycle.ordinal()),
+            events_until: cycles.schedule.events_until,
+            reports_renewals: cycles.schedule.reports_renewals,
         }),
         unbillable: cycles
             .unbillable
@@ -166,6 +168,8 @@ pub(in crate::machine) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Resul
             day: u8::try_from(schedule.day).map_err(text)?,
             purchases: schedule.purchases_version.map(|version| (version, schedule.purchases_day)),
             shortfall: schedule.shortfall.map(cycle).transpose()?,
+            events_until: schedule.events_until,
+            reports_renewals: schedule.reports_renewals,
         };
     }
     Ok(restored)

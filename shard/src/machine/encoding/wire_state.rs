@@ -408,6 +408,10 @@ pub struct ScheduleProgress {
     pub purchases_day: i64,
     #[prost(uint32, optional, tag = "4")]
     pub shortfall: Option<u32>,
+    #[prost(sint32, optional, tag = "5")]
+    pub events_until: Option<i32>,
+    #[prost(bool, tag = "6")]
+    pub reports_renewals: bool,
 }
 
 /// A billing run, and its bills once it has any.

@@ -127,7 +127,13 @@ impl State {
             live.opens[number as usize] = live.data.roots[number].open_ordinal();
             live.due.changed(number);
         }
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: stamp, cluster: 0 };
+        let keeper = Bookkeeper {
+            catalogues: &self.catalogues,
+            blobs: &self.compiled,
+            now: stamp,
+            cluster: 0,
+            machine: self.machine,
+        };
         new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
         unpriced.into_iter().for_each(|(key, series)| _ = live.data.set_unpriced(key, series, stamp));
         for (number, cycle) in closed {

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::Xxh3;
 #[cfg(test)]
 use super::timetable::Timetable;
 use super::timetable::{FOLDING, NEVER, NOW};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Slot};
 use crate::base::money::Money;
@@ -36,6 +37,8 @@ pub enum DueStep {
     Store,
     /// It is stored and has to be corrected: bring it back first.
     Recall,
+    /// A subscription of the customer has started, renewed, changed or ended: raise its events.
+    SubscriptionEvents,
 }
 
 /// One thing to do.
@@ -80,9 +83,12 @@ struct Look {
 struct Catalogues<'a>(&'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>, &'a BTreeMap<Hash, Arc<Catalogue>>);
 
 impl Catalogues<'_> {
+    fn of(self, row: &RootRow, cycle: CycleId) -> Option<Arc<Catalogue>> {
+        self.1.get(&governing(self.0.get(&row.hierarchy.catalogue)?, &row.hierarchy.root, cycle)?.hash).cloned()
+    }
+
     fn plan_of<'r>(self, row: &'r RootRow, now: Timestamp) -> (Plan<'r>, Timestamp) {
-        let version = |cycle| governing(self.0.get(&row.hierarchy.catalogue)?, &row.hierarchy.root, cycle);
-        row.plan_with(now, &|cycle| self.1.get(&version(cycle)?.hash).cloned())
+        row.plan_with(now, &|cycle| self.of(row, cycle))
     }
 }
 
@@ -208,8 +214,15 @@ impl LiveSlot {
             };
             let is_billing = row.cycles.closing().is_some() || row.cycles.run.is_some();
             let (plan, next_purchase) = if is_billing { (row.plan(now), NEVER) } else { catalogues.plan_of(row, now) };
-            let Some((cycle, step)) = row.due(plan, now) else {
-                *time = row.next_due(now).min(if row.cycles.has_ended() { NEVER } else { next_purchase });
+            let billing = row.due(plan, now);
+            let next_event = (billing.is_none() && machine >= THIRD_MACHINE)
+                .then(|| row.subscription_events_due(now, &|cycle| catalogues.of(row, cycle)))
+                .flatten()
+                .unwrap_or(NEVER);
+            let events = (next_event <= now).then_some((row.cycles.open, DueStep::SubscriptionEvents));
+            let Some((cycle, step)) = billing.or(events) else {
+                *time =
+                    row.next_due(now).min(next_event).min(if row.cycles.has_ended() { NEVER } else { next_purchase });
                 continue;
             };
             let step = if step == DueStep::Cut && data.can_compact(customer, cycle, machine) {

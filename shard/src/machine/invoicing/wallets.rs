@@ -37,6 +37,11 @@ impl Wallets {
         Wallets(postings)
     }
 
+    /// The balances after some issued documents, which must start with the customer's first.
+    pub fn of_documents(documents: &[BillBody]) -> Wallets {
+        Wallets(drawn(documents, |_| true))
+    }
+
     /// The amount that is left of a clause, if it is a credit or a prepayment.
     pub fn left(&self, clause: &Clause) -> Option<Money> {
         use BalanceKind::{Credit, Forfeited, Prepayment, Refunded, RefundedUse};

@@ -27,7 +27,13 @@ impl State {
 
     /// Looks at the series of a slot from a number on, which the same segment has made.
     pub(super) fn watch_first_use(&mut self, slot: Slot, from: usize, steps: &mut usize) {
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: self.stamp, cluster: 0 };
+        let keeper = Bookkeeper {
+            catalogues: &self.catalogues,
+            blobs: &self.compiled,
+            now: self.stamp,
+            cluster: 0,
+            machine: self.machine,
+        };
         let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return };
         if self.compiled.values().all(|own| own.terms.first().is_none_or(|terms| terms.first_use.is_none())) {
             return;

@@ -11,7 +11,7 @@ use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{
-    Row, TestShard, account, cycle, document, enrolment, home, key, standard, time,
+    Row, TestShard, account, cycle, document, enrolment, home, key, standard, subscription_events, time,
 };
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::HeadMode;
@@ -84,6 +84,7 @@ pub(super) fn run_until(store: &mut TestBillStore, now: &str) -> Vec<Money> {
             DueStep::BillingRun(cause) => bills.extend(store.run_for(&name, cause)),
             DueStep::Store => store.store_old_cycles(),
             DueStep::Recall => store.recall(&name),
+            DueStep::SubscriptionEvents => drop(store.shard.ok(subscription_events(due.root))),
             DueStep::Compact => panic!("a customer with an end date must not become plain"),
         }
     }

@@ -156,7 +156,13 @@ impl State {
         let issued = of_cut.iter().filter(|(_, bill)| bill.is_some_and(|bill| bill.body.is_some())).count();
         *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued as u64;
 
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: self.stamp, cluster: 0 };
+        let keeper = Bookkeeper {
+            catalogues: &self.catalogues,
+            blobs: &self.compiled,
+            now: self.stamp,
+            cluster: 0,
+            machine: self.machine,
+        };
         let mut issuer = Issuer::new((live, keeper), cycle, (self.index, generation), effects);
         for (number, bill) in of_cut {
             match bill {

@@ -43,7 +43,7 @@ impl RootRow {
     }
 
     /// Whether a bulk close can bill its terms.
-    fn has_plain_terms(&self) -> bool {
+    pub(in crate::machine) fn has_plain_terms(&self) -> bool {
         let Hierarchy { root, calendar, interim, .. } = &*self.hierarchy;
         self.hierarchy.payers() == std::slice::from_ref(root)
             && calendar.is_default()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use prost::Message;
 
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::money::Money;
@@ -42,6 +43,7 @@ pub(in crate::machine) struct Bookkeeper<'a> {
     pub blobs: &'a dyn Blobs,
     pub now: Timestamp,
     pub cluster: u128,
+    pub machine: u32,
 }
 
 /// The bills of one hierarchy that an entry has issued.
@@ -203,8 +205,12 @@ impl Bookkeeper<'_> {
             let bill = (BookedBill { number, cycle, payable, currency, day, due, reverses }, sales);
             match void.take_if(|(payer, _)| *payer == key && kind != Kind::Void) {
                 Some((_, notes)) => self.book_void(data, &key, notes, Some(bill)),
-                None if kind == Kind::Void => void.get_or_insert((key, Vec::new())).1.push(bill),
+                None if kind == Kind::Void => void.get_or_insert((key.clone(), Vec::new())).1.push(bill),
                 None => self.book_one(data, &key, bill),
+            }
+            // Credits can outweigh a paid purchase on its bill. No later bill would then claim its money.
+            if payable < Money::ZERO && !matches!(kind, Kind::Refund | Kind::Void) && self.machine >= THIRD_MACHINE {
+                self.update(data, &key, |session| session.release_advances(cycle));
             }
         }
         if let Some((key, notes)) = void {
@@ -446,11 +452,14 @@ impl State {
         if let SlotAction::Total { listing, action } = &command.action {
             return self.change_total(command.slot, (listing, action), generation);
         }
+        if let SlotAction::SubscriptionEvents { root } = &command.action {
+            return self.raise_due_subscription_events(root);
+        }
         if matches!(command.action, SlotAction::RecordEntry { .. }) {
             self.slot_mut(command.slot, generation)?;
         }
         let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
-        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
+        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster, machine: self.machine };
         let Some(live) = self.slots[usize::from(command.slot.0)].as_mut() else {
             return match (&command.action, command.root()) {
                 (_, Some(root)) => Err(unknown_root(root)),
@@ -513,7 +522,7 @@ impl State {
                 true
             }
             SlotAction::Restored { at } => data.books_mut().note_restore(*at, now),
-            SlotAction::Total { .. } => unreachable!("totals are changed above"),
+            SlotAction::Total { .. } | SlotAction::SubscriptionEvents { .. } => unreachable!("it is handled above"),
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
             SlotAction::DismissUnpriced { cycle, .. } => data.set_unpriced((root, *cycle), 0, now),

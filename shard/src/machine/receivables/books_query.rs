@@ -103,7 +103,8 @@ pub struct WatchedCustomer {
 impl State {
     /// What is due at a time. Slots that leave are left to their next owner.
     pub fn books_due(&self, now: Timestamp, asked: &BooksQuestion) -> BooksDue {
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now, cluster: 0 };
+        let keeper =
+            Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now, cluster: 0, machine: self.machine };
         let has_newcomers = self.compiled.values().flat_map(|own| &own.terms).any(|own| own.newcomer.is_some());
         let (later, earlier) = self.slots.split_at(usize::from(asked.first) % self.slots.len());
         let (mut due, mut endpoints) = (BooksDue::default(), asked.endpoints.clone());
@@ -205,7 +206,13 @@ impl View {
         key: &PayerKey,
         (blobs, now): (&dyn Blobs, Timestamp),
     ) -> Result<PayerBooks, Refusal> {
-        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs, now: now.max(self.stamp), cluster: 0 };
+        let keeper = Bookkeeper {
+            catalogues: &self.catalogues,
+            blobs,
+            now: now.max(self.stamp),
+            cluster: 0,
+            machine: self.machine,
+        };
         let missing =
             || Refusal::new(Reason::ResourceExhausted, "this node has not received the catalogue yet; try again");
         let (root, catalogue) = (&data.roots[key.0], keeper.catalogue(data, key.0).ok_or_else(missing)?);
@@ -239,7 +246,8 @@ impl View {
     pub fn watched(&self, slot: Slot, blobs: Option<&dyn Blobs>, now: Timestamp) -> Vec<WatchedCustomer> {
         let Some(data) = self.slot(slot) else { return Vec::new() };
         let may_owe = |number: u32| {
-            let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: blobs?, now, cluster: 0 };
+            let keeper =
+                Bookkeeper { catalogues: &self.catalogues, blobs: blobs?, now, cluster: 0, machine: self.machine };
             let rule = keeper.catalogue(data, number)?.terms.first()?.newcomer?;
             let is_young = now.0.saturating_sub(data.roots[number].since().0) < i64::from(rule.within.0) * DAY;
             let payments = data.books.payers_of(number).flat_map(|(_, payer)| payer.unpack().payments);

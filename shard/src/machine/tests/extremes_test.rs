@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::extremes_draw::{Draw, NAMES, ROOTS, USAGE_TYPES, catalogues, command, contract, hierarchy};
 use super::processor_time::processor_time;
-use super::test_shard::{Row, TestShard, account, key, rows};
+use super::test_shard::{Row, TestShard, account, key, rows, subscription_events};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::time::{CycleId, DAY, HOUR, Timestamp};
@@ -236,6 +236,7 @@ impl World {
             DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause: cause.clone() },
             DueStep::Compact => Command::Compact { slot: due.slot, cycle },
             DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
+            DueStep::SubscriptionEvents => subscription_events(root),
             DueStep::Recall => self.shard.recall_newest(&root),
             DueStep::Bill { .. } => match self.billed(view, &root, cycle) {
                 Some(billed) => Command::Billed { slot: due.slot, roots: vec![billed] },

@@ -11,6 +11,7 @@ use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
 use crate::base::refusal::Reason;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::BillHash;
+use crate::books::action::{BooksCommand, SlotAction};
 use crate::machine::command::*;
 use crate::machine::encoding::codec::{decode_outcome, encode_commands, encode_noted_usage_entry, encode_usage_entry};
 use crate::machine::invoicing::history::HistoryPage;
@@ -30,6 +31,12 @@ impl Blobs for Shelf {
     fn catalogue(&self, hash: &Hash) -> Option<Arc<Catalogue>> {
         self.0.get(hash).cloned()
     }
+}
+
+/// The command that the scheduler proposes for `DueStep::SubscriptionEvents`.
+pub fn subscription_events(root: AccountId) -> Command {
+    let slot = slot_of(root.as_str());
+    Command::Books(Box::new(BooksCommand { slot, cluster: 1, action: SlotAction::SubscriptionEvents { root } }))
 }
 
 /// A shard that owns every slot, its log, and what it was fed.

@@ -25,6 +25,8 @@ pub type TaxKey = (String, Rate);
 pub struct Charge {
     /// The id of its line on the bill.
     pub position: u32,
+    /// Empty for an adjustment.
+    pub sku: String,
     pub name: String,
     pub details: String,
     pub period: Option<Period>,
@@ -38,6 +40,10 @@ pub struct Charge {
     pub is_adjustment: bool,
     /// A proration credit, which has the tax rates of the original charge.
     pub is_proration_credit: bool,
+    /// A fee of a subscription, or its proration credit.
+    pub is_fee: bool,
+    /// A payment from a credit or a prepayment, or its reversal.
+    pub is_drawdown: bool,
 }
 
 /// The sum of a service's tax lines at one rate.
@@ -84,7 +90,10 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
             }
             _ => {
                 let taxes = contract_rates(invoice, &clauses, line);
-                service.charges.push(Charge { amount, taxes, ..describe(invoice, line, &originals) });
+                // The amount that a minimum carries over is also of the kind `Credit`.
+                let is_drawdown =
+                    matches!(line.kind(), LineKind::Credit | LineKind::Prepaid) && line.stage != Stage::Limits;
+                service.charges.push(Charge { amount, taxes, is_drawdown, ..describe(invoice, line, &originals) });
             }
         }
     }
@@ -155,12 +164,12 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>) -> Charge
         ..Charge::default()
     };
     let Some(item) = invoice.body.item(line) else { return charge };
-    (charge.details, charge.unit) = (details(invoice, line), item.unit.to_string());
+    (charge.sku, charge.details, charge.unit) = (item.sku.to_string(), details(invoice, line), item.unit.to_string());
 
     let product = invoice.seller.product(item.sku.as_str());
     match &line.source {
         Source::Fee { part, .. } => {
-            (charge.name, charge.period) = (product.to_owned(), Some(*part));
+            (charge.name, charge.period, charge.is_fee) = (product.to_owned(), Some(*part), true);
             if invoice.is_reversal(line) {
                 (charge.name, charge.is_proration_credit) = (format!("{product}, {}", invoice.word("unused")), true);
             }

@@ -1,5 +1,7 @@
 //! A bill as rounded net lines with their tax rates. The PDF and both e-invoice syntaxes are written from this model.
 
 mod charges;
+mod compact;
 pub mod model;
 mod tax_allocation;
+pub(super) mod texts;

@@ -12,6 +12,7 @@ use reckoner_shard::billing::attribute::in_steps;
 use reckoner_shard::contract::currency::Exchange;
 
 use super::charges::{self, Charge, TaxKey, span};
+use super::compact::merge_by_price;
 use super::tax_allocation::net_charges;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{Sum, SumKind, summary, voided_bill};
@@ -69,6 +70,9 @@ impl ItemizedInvoice {
         let unit = power_of_ten(SCALE - body.currency.minor_unit());
         let services = charges::by_service(invoice, &sums)?.into_iter();
         let mut charges = merge_adjustments(services.flat_map(|service| net_charges(invoice, service, unit)).collect());
+        if invoice.is_compact() {
+            charges = merge_by_price(invoice, charges);
+        }
 
         // Signs are reversed before rounding, so that a full credit note has the same cents as its invoice.
         let sign = if invoice.is_credit_note() { -1 } else { 1 };

@@ -1,12 +1,11 @@
 //! Arranges an invoice on pages: the parties, the table of lines, the totals and the notes.
 
-use reckoner_shard::base::money::{Money, Rate};
-
 use super::canvas::{Canvas, Cell, Column, LEADING, LEFT, PADDING, RIGHT, Style, height};
 use super::logo::Logo;
-use crate::invoice::issued::{Invoice, days};
+use crate::invoice::issued::Invoice;
 use crate::invoice::itemized::model::{InvoiceLine, ItemizedInvoice};
-use crate::invoice::labels::{self, grouped};
+use crate::invoice::itemized::texts::{self, UnitTexts};
+use crate::invoice::labels;
 
 const BODY: Style = Style { size: 9.0, is_bold: false, grey: 0.07 };
 const STRONG: Style = Style { is_bold: true, ..BODY };
@@ -119,44 +118,20 @@ fn lines(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice, tot
 }
 
 fn row_texts(invoice: &Invoice, itemized: &ItemizedInvoice, line: &InvoiceLine) -> RowTexts {
-    // The left-to-right mark keeps the dates in order beside details in a right-to-left script.
-    let details = match (line.period.as_ref().map(days), &line.details) {
-        (None, details) => details.clone(),
-        (Some(days), details) if details.is_empty() => days,
-        (Some(days), details) if details.is_ascii() => format!("{days} · {details}"),
-        (Some(days), details) => format!("{days} · \u{200e}{details}"),
-    };
-    let times = if line.unit.starts_with(|letter: char| letter.is_ascii_digit()) { "× " } else { "" };
-    let (quantity, price) = line.units.map_or_else(Default::default, |(quantity, price)| {
-        let quantity = vec![(BODY, grouped(&quantity.to_string())), (QUIET, format!("{times}{}", line.unit))];
-        (quantity, vec![(BODY, unit_price(invoice, price))])
+    let (quantity, price) = texts::units(invoice, line).map_or_else(Default::default, |units| {
+        let UnitTexts { quantity, unit, price, price_unit } = units;
+        let price_unit = (!price_unit.is_empty()).then_some((QUIET, price_unit));
+        (vec![(BODY, quantity), (QUIET, unit)], [(BODY, price)].into_iter().chain(price_unit).collect())
     });
-
-    // A rate is named only where its percentage does not identify it.
-    let taxes = line.taxes.iter().map(|index| &itemized.taxes[*index]).flat_map(|tax| {
-        let is_ambiguous = itemized.taxes.iter().any(|other| other.rate == tax.rate && other.name != tax.name);
-        [(BODY, format!("{} %", tax.rate.percent()))].into_iter().chain(is_ambiguous.then(|| (QUIET, tax.name.clone())))
-    });
+    let taxes = texts::tax_rates(itemized, line)
+        .into_iter()
+        .flat_map(|(rate, name)| [(BODY, rate)].into_iter().chain(name.map(|name| (QUIET, name.to_owned()))));
     let amount = vec![(BODY, labels::money(invoice, line.amount))];
-    [vec![(BODY, line.name.clone()), (QUIET, details)], quantity, price, taxes.collect(), amount]
-}
-
-/// A price with at least the decimals of the currency.
-fn unit_price(invoice: &Invoice, price: Rate) -> String {
-    let digits = price.to_string();
-    digits.parse().map_or_else(|_| grouped(&digits), |amount| labels::money(invoice, amount))
+    [vec![(BODY, line.name.clone()), (QUIET, texts::details(line))], quantity, price, taxes.collect(), amount]
 }
 
 fn total_rows(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice) -> Vec<[Cell; 2]> {
-    let taxes = itemized.taxes.iter().map(|tax| (labels::tax_name(invoice, &tax.name, tax.rate, tax.base), tax.amount));
-    let mut sums: Vec<(String, Money)> = taxes.collect();
-    for (word, amount) in [("Already refunded", -itemized.settled), ("Rounding", itemized.rounding)] {
-        sums.extend((!amount.is_zero()).then(|| (invoice.word(word).to_owned(), amount)));
-    }
-    if !sums.is_empty() {
-        sums.insert(0, (invoice.word("Subtotal").to_owned(), itemized.net));
-    }
-
+    let sums = texts::sums(invoice, itemized);
     let payable = format!("{} {}", invoice.body.currency, labels::money(invoice, itemized.payable));
     let sums = sums.into_iter().map(|(name, amount)| (BODY, name, labels::money(invoice, amount)));
     let rows = sums.chain([(TOTAL, labels::payable_word(invoice).to_owned(), payable)]).map(|(style, name, amount)| {
@@ -168,15 +143,9 @@ fn total_rows(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice
 }
 
 fn notes(canvas: &mut Canvas, invoice: &Invoice, itemized: &ItemizedInvoice) {
-    let zero_rates = itemized.taxes.iter().filter(|tax| tax.rate.is_zero());
-    let reasons = zero_rates.filter_map(|tax| Some(format!("{}: {}", tax.name, invoice.exemption_reason(&tax.name)?)));
-    let domestic_tax = itemized
-        .domestic_tax
-        .map(|(currency, tax)| format!("{}: {currency} {}", invoice.word("Tax"), grouped(&tax.digits(currency))));
-    let mut notes: Vec<_> =
-        reasons.chain(labels::notes(invoice)).chain(domestic_tax).map(|note| (BODY, note)).collect();
-    let taxes = itemized.taxes.iter().map(|tax| (tax.base, tax.rate, tax.amount));
-    notes.extend(labels::tax_rounding_note(invoice, taxes).map(|note| (QUIET, note.to_owned())));
+    let (notes, rounding_note) = texts::notes(invoice, itemized);
+    let mut notes: Vec<_> = notes.into_iter().map(|note| (BODY, note)).collect();
+    notes.extend(rounding_note.map(|note| (QUIET, note.to_owned())));
 
     let instructions = invoice.seller.issuer.payment.iter().filter(|_| invoice.due_day().is_some());
     let mut payment: Vec<_> = instructions.map(|line| (BODY, line.clone())).collect();

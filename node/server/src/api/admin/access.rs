@@ -10,9 +10,9 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_sdk::trust::token::TokenText;
-use reckoner_shard::base::formats::SECOND_MACHINE;
+use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{DAY, HOUR};
+use reckoner_shard::base::time::{DAY, HOUR, Timestamp};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
@@ -48,7 +48,7 @@ impl AccessService {
     /// The tokens that have not ended and whose grants are wanted, by name.
     async fn live(&self, is_wanted: impl Fn(&Grant) -> bool) -> Result<Vec<Token>, ApiError> {
         calls::latest_map(&self.0).await?;
-        let (state, now) = (self.0.meta.state(), caller::now(&self.0).0);
+        let (state, now) = (self.0.meta.state(), caller::token_time(&self.0).0);
         let live =
             state.access().tokens().map(|row| &row.token).filter(|own| own.expires_at_ns.is_none_or(|end| now < end));
         let mut tokens: Vec<Token> = live.filter(|own| own.grant.as_ref().is_some_and(&is_wanted)).cloned().collect();
@@ -81,8 +81,12 @@ impl AccessService {
     ) -> Result<Vec<Token>, ApiError> {
         let mut tokens = self.links(caller).await?;
         tokens.retain(|link| is_for(link, customer));
-        if self.0.meta.state().commerce().mail_since.is_some() {
-            let revoke = CommerceChange::RevokeMailLinks(wire::account_in(customer)?.to_string(), caller::now(&self.0));
+        let sends_mail = self.0.meta.state().commerce().mail_since.is_some();
+        if sends_mail || cluster_supports(&self.0, THIRD_MACHINE).await {
+            // A short-lived link can be dated just after the previous revocation.
+            let previous = self.0.meta.state().commerce().links_revoked.get(customer).copied();
+            let at = caller::now(&self.0).max(previous.map_or(Timestamp::FIRST, |at| Timestamp(at.0 + 1)));
+            let revoke = CommerceChange::RevokeMailLinks(wire::account_in(customer)?.to_string(), at);
             change_tables(&self.0, &revoke).await?;
         }
         audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
@@ -100,7 +104,7 @@ impl AccessService {
         overlap: Option<i64>,
     ) -> Result<Response<NewToken>, Status> {
         let seed = if seed.len() < SEED_BYTES_MIN { Secret::draw() } else { seed.to_owned() };
-        let (text, now) = (TokenText::of_seed(&seed, &self.0.secret.fingerprint()), caller::now(&self.0).0);
+        let (text, now) = (TokenText::of_seed(&seed, &self.0.secret.fingerprint()), caller::token_time(&self.0).0);
         let token = Token {
             id: text.id.clone(),
             name,
@@ -108,6 +112,7 @@ impl AccessService {
             created_at_ns: Some(now),
             created_by: caller.name(),
             expires_at_ns: lifetime.map(|lifetime| now.saturating_add(lifetime)),
+            allow: Vec::new(),
         };
         let row = TokenRow { token: token.clone(), hash: text.hash().to_vec().into() };
         let others_end_ns = overlap.map(|overlap| now.saturating_add(overlap));
@@ -137,24 +142,14 @@ impl Access for AccessService {
             ))
             .into());
         }
-        if customer.contains('*') {
-            return Err(ApiError::invalid(
-                "cannot create a link for a customer whose name contains *, because tokens treat * as a wildcard",
-            )
-            .into());
-        }
-        let known = ListAccountsRequest {
-            customer: wire::account_in(&customer)?.to_string(),
-            page_size: 1,
-            ..Default::default()
-        };
-        self.0.client.list_accounts(known).await.map_err(ApiError::of_client)?;
+        check_linkable(&self.0, &customer).await?;
         let links = self.links(&caller).await?;
         let own = links.iter().filter(|link| is_for(link, &customer)).count();
         if links.len() >= LINKS_MAX || own >= CUSTOMER_LINKS_MAX {
             let most = format!("{LINKS_MAX} in total and {CUSTOMER_LINKS_MAX} per customer");
             let detail = format!(
-                "customer '{customer}' has {own} active links, and the limit is {most}; revoke some links first"
+                "customer '{customer}' has {own} active links, and the limit is {most}; create a short-lived link with \
+                 `POST /v1/customers/{{customer}}/sessions`, or revoke some links"
             );
             return Err(ApiError::from(Refusal::new(Reason::LimitReached, detail)).into());
         }
@@ -255,6 +250,18 @@ impl Access for AccessService {
         let lines = lines.take(wire::page_rows(page_size)).map(str::to_owned).collect();
         Ok(Response::new(AuditReply { lines, first, newest: state.access().entries() }))
     }
+}
+
+/// Rejects a link for a customer that does not exist, or that a token cannot name.
+pub(in crate::api) async fn check_linkable(context: &Context, customer: &str) -> Result<(), ApiError> {
+    if customer.contains('*') {
+        return Err(ApiError::invalid(
+            "cannot create a link for a customer whose name contains *, because tokens treat * as a wildcard",
+        ));
+    }
+    let known =
+        ListAccountsRequest { customer: wire::account_in(customer)?.to_string(), page_size: 1, ..Default::default() };
+    context.client.list_accounts(known).await.map(drop).map_err(ApiError::of_client)
 }
 
 fn is_for(link: &Token, customer: &str) -> bool {

@@ -63,7 +63,8 @@ fn target_of(text: &str, now: Timestamp) -> Result<Timestamp, ApiError> {
     Ok(to)
 }
 
-/// Stops at each midnight, so that every bill, payment attempt and reminder gets its own day. Returns whether it is done.
+/// Stops at each midnight, so that every bill, payment attempt and reminder gets its own day. Returns true at
+/// the target.
 async fn advance(
     context: &Arc<Context>,
     clock: &TestClock,
@@ -103,7 +104,7 @@ async fn wait_until_idle(context: &Arc<Context>, clock: &TestClock, deadline: In
     }
 }
 
-/// Returns whether there were any. A provider that is down does not hold the clock up, so that a test can simulate that.
+/// Returns whether there were any. A provider that is down does not hold the clock up, so a test can simulate one.
 async fn read_provider_notices(context: &Arc<Context>) -> bool {
     let after = context.meta.state().commerce().book_read;
     provider_book::read_page(context, after).await.is_ok_and(|progress| progress.has_more)

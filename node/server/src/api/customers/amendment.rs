@@ -27,6 +27,7 @@ use crate::routing::shard_client;
 
 /// How often a request is prepared while other nodes change the same contract.
 const TRIES_MAX: u32 = 20;
+const OVERTAKES_MAX: u32 = 3;
 
 /// How long a request waits for the payment of an earlier purchase, and then for its bill.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -60,7 +61,7 @@ pub async fn commit<Reply, Attempt>(
 where
     Attempt: Future<Output = Result<(Reply, Option<Command>), ApiError>>,
 {
-    let mut turn = None;
+    let (mut turn, patience) = (None, Instant::now() + PATIENCE);
     for attempt in 0..TRIES_MAX {
         // Requests that conflict form a queue. Otherwise, all but one of them would lose each round.
         if turn.is_none() && (attempt > 0 || context.customer_locks.is_locked(root)) {
@@ -74,6 +75,9 @@ where
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Refused(refusal))
                 if matches!(refusal.reason, Reason::VersionConflict | Reason::PreconditionFailed) => {}
+            // Another purchase has overtaken this one. The next attempt waits for its payment.
+            Some(CommandOutcome::Refused(refusal))
+                if refusal.reason == Reason::InUse && attempt < OVERTAKES_MAX && Instant::now() < patience => {}
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
             Some(CommandOutcome::Done(done)) => return Ok((reply, done)),
             None => return Err(ApiError::unavailable("the shard returned no result")),

@@ -136,7 +136,7 @@ impl AmendmentsService {
         if is_set { amendment::check_may_charge(caller) } else { Ok(()) }
     }
 
-    async fn change(
+    pub(in crate::api) async fn change(
         &self,
         caller: &Caller,
         root: &str,
@@ -240,7 +240,7 @@ fn reply_of(GrantSummary { clause, effective, until, amount, .. }: GrantSummary,
     }
 }
 
-fn id_in(id: String) -> Result<String, ApiError> {
+pub(in crate::api) fn id_in(id: String) -> Result<String, ApiError> {
     if id.is_empty() {
         return Err(ApiError::invalid("`id` is required, so that a repeated request is not carried out twice"));
     }

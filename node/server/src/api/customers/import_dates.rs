@@ -60,6 +60,7 @@ impl DateReader {
                 trial_until,
                 changes: Vec::new(),
                 restarts: None,
+                parent: None,
             };
             timeline(&plan, &Span { from: since, to: None }, catalogue, calendar)
         };

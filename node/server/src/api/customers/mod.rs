@@ -1,7 +1,7 @@
 //! Calls for documents, accounts, sign-ups and subscriptions.
 
 pub mod accounts;
-mod amendment;
+pub(super) mod amendment;
 pub mod catalogue;
 pub(super) mod changes;
 mod creation;

@@ -81,7 +81,11 @@ impl Profiles for ProfilesService {
 }
 
 impl ProfilesService {
-    async fn change(&self, caller: &Caller, request: UpdateProfileRequest) -> Result<ProfileReply, ApiError> {
+    pub(in crate::api) async fn change(
+        &self,
+        caller: &Caller,
+        request: UpdateProfileRequest,
+    ) -> Result<ProfileReply, ApiError> {
         import::check_kind(caller, "Hierarchy")?;
         let (root, change) = (wire::account_in(&request.customer)?, change_in(request)?);
         let (_, read) = wire::read_of(&self.0, &root, None).await?;

@@ -34,7 +34,7 @@ pub fn list(context: &Context, view: &View, root: &AccountId) -> Vec<RetainedDat
         ]);
     }
 
-    let (state, now) = (context.meta.state(), caller::now(context).0);
+    let (state, now) = (context.meta.state(), caller::token_time(context).0);
     let names_customer = |token: &&Token| {
         token.expires_at_ns.is_none_or(|end| now < end)
             && token.grant.iter().flat_map(|grant| &grant.customers).any(|name| name == root.as_str())

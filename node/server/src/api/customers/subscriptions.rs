@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::{
     ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
-    SubscriptionRequest as WireRequest,
+    SubscriptionRequestV2 as WireRequest, SubscriptionSummary,
 };
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::quote::{Quote, quote};
 use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::day::Day;
 use reckoner_shard::books::payer::Purchase;
 use reckoner_shard::contract::changes::request::{ChangeRequest, SubscriptionRequest};
 use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
@@ -23,6 +25,7 @@ use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::command::{Command, Done};
 use reckoner_shard::machine::proposal::Proposal;
+use reckoner_shard::machine::state::RootRow;
 use reckoner_shard::pricing::catalogue::Catalogue;
 
 use super::amendment::{
@@ -91,20 +94,28 @@ async fn attempt(
     Ok((SubscriptionReply { verdict: verdict.to_owned(), ..reply }, command))
 }
 
-/// The course of a customer's subscriptions to plans.
+/// A customer's subscriptions as of today, and their phases.
 pub async fn list(
     context: &Arc<Context>,
     request: ListSubscriptionsRequest,
 ) -> Result<ListSubscriptionsReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
     let (_, read) = wire::read_of(context, &root, request.freshness).await?;
-    let (hierarchy, contracts) = (read.view.hierarchy(&root)?, read.view.contracts(&root)?);
-    let catalogue = newest_catalogue(context, &read.view, &hierarchy).await?;
-    let phases = workers::run(context.workers.as_ref(), move || {
-        let contract = contracts.last().map(|version| version.compile()).transpose()?;
-        Ok::<_, Refusal>(contract.map_or_else(Vec::new, |contract| phases(&contract, &catalogue, &hierarchy)))
+    let row = read.view.root(&root)?.row().into_owned();
+    let (catalogue, today) =
+        (newest_catalogue(context, &read.view, &row.hierarchy).await?, today(context, &row.hierarchy));
+    let reply = workers::run(context.workers.as_ref(), move || {
+        let contract = row.contracts.last().map(|version| version.compile()).transpose()?;
+        Ok::<_, Refusal>(ListSubscriptionsReply {
+            phases: contract.map_or_else(Vec::new, |contract| phases(&contract, &catalogue, &row.hierarchy)),
+            subscriptions: summaries(&row, &catalogue, today),
+        })
     });
-    Ok(ListSubscriptionsReply { phases: phases.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?? })
+    Ok(reply.await.map_err(|lost| ApiError::unavailable(lost.to_string()))??)
+}
+
+fn today(context: &Context, hierarchy: &Hierarchy) -> Timestamp {
+    Day::of(hierarchy.calendar.local(caller::now(context))).start()
 }
 
 /// The checked change, the reply of a dry run, and what it costs.
@@ -123,9 +134,9 @@ async fn prepare(
         view = after_pending_bills(context, root, view).await?.0;
     }
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
-    let today = Timestamp(hierarchy.calendar.local(caller::now(context)).0.div_euclid(DAY) * DAY);
+    let today = today(context, &hierarchy);
     let day = day_in("from", &wanted.from)?.unwrap_or(today);
-    let (request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
+    let (request, cycle) = (request_in(wanted, day, view.machine)?, hierarchy.calendar.cycle_of(day));
 
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
@@ -177,6 +188,9 @@ async fn prepare(
                 .into_iter()
                 .filter(|phase| phase.id == name)
                 .collect(),
+            subscription: summaries(&proposal.applied_to(&row), &catalogue, today)
+                .into_iter()
+                .find(|summary| summary.id == name),
             warnings: proposal.warnings.iter().map(ToString::to_string).chain(late).chain(usage).collect(),
         };
         Ok::<_, ApiError>((proposal, reply, preview))
@@ -197,6 +211,34 @@ fn preview(
         input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
     }
     quote((&input, earlier), contracts, (id, day))
+}
+
+fn summaries(row: &RootRow, catalogue: &Catalogue, today: Timestamp) -> Vec<SubscriptionSummary> {
+    let date = |day: Option<Timestamp>| day.map(|day| day.date().to_string()).unwrap_or_default();
+    let summaries = row.subscriptions(catalogue, today).into_iter().map(|summary| {
+        let (renews_on, amount) = summary.renewal.unzip();
+        let next = summary.next.map(|(day, plan, seats)| (date(Some(day)), plan.into(), seats.to_string()));
+        let (changes_on, next_plan, next_seats) = next.unwrap_or_default();
+        SubscriptionSummary {
+            id: summary.id.into(),
+            account: summary.account.to_string(),
+            plan: summary.plan.into(),
+            seats: summary.seats.to_string(),
+            status: summary.status.to_owned(),
+            started_on: date(Some(summary.started_on)),
+            trial_until: date(summary.trial_until),
+            period_start: date(summary.period_start),
+            renews_on: date(renews_on),
+            renewal_amount: amount.map(|amount| amount.digits(summary.currency)).unwrap_or_default(),
+            currency: summary.currency.to_string(),
+            ends_on: date(summary.ends_on),
+            next_plan,
+            next_seats,
+            changes_on,
+            parent: summary.parent.unwrap_or_default().into(),
+        }
+    });
+    summaries.collect()
 }
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {
@@ -226,15 +268,16 @@ fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> 
 }
 
 /// Reads a request. A field that its action does not know is refused, for somebody means something by it.
-fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionRequest, ApiError> {
+fn request_in(wanted: &WireRequest, day: Timestamp, machine: u32) -> Result<SubscriptionRequest, ApiError> {
     let (id, action) = (wanted.id.clone(), wanted.action.as_str());
     let text = |own: &String| Some(own.clone()).filter(|own| !own.is_empty());
-    let fields: [(&str, bool, &[&str]); 6] = [
+    let fields: [(&str, bool, &[&str]); 7] = [
         ("plan", !wanted.plan.is_empty(), &["start", "change"]),
         ("seats", !wanted.seats.is_empty(), &["start", "change"]),
         ("settle", !wanted.settle.is_empty(), &["change", "cancel"]),
         ("account", !wanted.account.is_empty(), &["start"]),
-        ("trial_until", !wanted.trial_until.is_empty(), &["start"]),
+        ("trial_until", !wanted.trial_until.is_empty(), &["start", "change"]),
+        ("parent", !wanted.parent.is_empty(), &["start"]),
         ("at_once", wanted.at_once, &["start"]),
     ];
     if let Some((name, _, actions)) =
@@ -249,17 +292,19 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
     let settle = text(&wanted.settle).map(|own| serde_json::from_value::<Settle>(own.into())).transpose();
     let settle = settle.map_err(|_| ApiError::invalid("`settle` must be `time`, `difference`, `full` or `next`"))?;
     let (plan, seats) = (text(&wanted.plan), text(&wanted.seats));
+    let trial_until = if wanted.trial_until == "now" { Some(day) } else { day_in("trial_until", &wanted.trial_until)? };
     let status = match action {
         "start" if plan.is_none() => return Err(ApiError::invalid("a plan is required to start a subscription")),
         "start" => {
             let account = text(&wanted.account).map(|own| wire::account_in(&own)).transpose()?;
-            let (trial_until, at_once) = (day_in("trial_until", &wanted.trial_until)?, wanted.at_once);
+            let (parent, at_once) = (text(&wanted.parent), wanted.at_once);
             let own = SubscriptionDocument {
                 id,
                 account,
                 plan,
                 seats,
                 from: day,
+                parent,
                 at_once,
                 trial_until,
                 ..Default::default()
@@ -278,7 +323,13 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
             ));
         }
     };
-    Ok(SubscriptionRequest::Change(id, ChangeDocument { from: day, plan, seats, status, settle }))
+    // Today's renewal has already happened, whereas a date stands for the start of that day.
+    let may_wait = matches!((action, settle, trial_until), ("cancel" | "change", None | Some(Settle::Next), None));
+    let at_period_end = may_wait && wanted.from.is_empty() && machine >= THIRD_MACHINE;
+    Ok(SubscriptionRequest::Change(
+        id,
+        ChangeDocument { from: day, plan, seats, status, settle, trial_until, at_period_end },
+    ))
 }
 
 fn day_in(name: &str, text: &str) -> Result<Option<Timestamp>, ApiError> {

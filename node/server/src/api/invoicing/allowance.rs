@@ -14,6 +14,8 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Source};
 use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::input::FoldError;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::contract::subscription_history::SubscriptionHistory;
 use reckoner_shard::machine::authorization::rater::{MERGED_COUNTERS_MIN, Rater};
 use reckoner_shard::machine::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
@@ -135,12 +137,23 @@ fn remainders(
 
     let plans = rater.entitlements.plans.iter();
     let plans = plans.filter(|(subscription, _)| user.is_none_or(|user| user.is_covered_by(&subscription.who)));
-    let plans = plans.map(|(subscription, phase)| CurrentPlan {
-        subscription: subscription.name().into(),
-        plan: phase.plan.name.to_string(),
-        status: phase.status.name().into(),
-        seats: phase.seats.to_string(),
-        account: subscription.who.account().to_string(),
+    let FoldSource { hierarchy, catalogue, .. } = &source.fold;
+    let today = Day::of(hierarchy.calendar.local(now)).start();
+    let plans = plans.map(|(subscription, phase)| {
+        let history = SubscriptionHistory::new(subscription, None, hierarchy, catalogue);
+        let (renews_on, ends_on) =
+            history.map_or((None, None), |history| (history.next_renewal(today).map(|(day, _)| day), history.end()));
+        let [renews_on, ends_on] =
+            [renews_on, ends_on].map(|day| day.map(|day| day.date().to_string()).unwrap_or_default());
+        CurrentPlan {
+            subscription: subscription.name().into(),
+            plan: phase.plan.name.to_string(),
+            status: phase.status.name().into(),
+            seats: phase.seats.to_string(),
+            account: subscription.who.account().to_string(),
+            renews_on,
+            ends_on,
+        }
     });
     Ok(AllowanceReply {
         allowances,

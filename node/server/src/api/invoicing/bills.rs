@@ -9,7 +9,7 @@ use reckoner_sdk::proto::{
     EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
     ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
     PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
-    SubscriptionReply, SubscriptionRequest,
+    SubscriptionReply, SubscriptionRequestV2,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -40,6 +40,7 @@ use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller;
 use crate::replica::actor::Read;
+use crate::replica::billing;
 use crate::routing::context::Context;
 
 /// The longest that a close waits for its bills in one call.
@@ -85,8 +86,14 @@ impl Bills for BillsService {
         let request = request.into_inner();
         let form = request.form();
         let root = wire::account_in(&request.customer)?;
-        let cycle = wire::cycle_in(&request.cycle)?;
+        let is_current = request.cycle == "current";
+        let named = if is_current { None } else { wire::cycle_in(&request.cycle)? };
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        let cycle = if is_current {
+            Some(billing::current_cycle(&read.view, &root, caller::now(&self.0)).map_err(ApiError::from)?)
+        } else {
+            named
+        };
         let bodies = if request.pro_forma.is_empty() {
             estimate(&self.0, &read, &root, &request.payer, cycle).await?
         } else {
@@ -219,9 +226,9 @@ impl Bills for BillsService {
         Ok(Response::new(usage_query::query(&self.0, request.into_inner()).await?))
     }
 
-    async fn change_subscription(
+    async fn change_subscription_v2(
         &self,
-        request: Request<SubscriptionRequest>,
+        request: Request<SubscriptionRequestV2>,
     ) -> Result<Response<SubscriptionReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(subscriptions::change(&self.0, &caller, request).await?))

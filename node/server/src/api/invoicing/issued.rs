@@ -12,7 +12,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, bill_number};
 use reckoner_shard::billing::codec::{self, CodecError};
-use reckoner_shard::billing::cycle::{IssuedBill, Status};
+use reckoner_shard::billing::cycle::IssuedBill;
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::overview::Overview;
 use reckoner_shard::billing::pro_forma::{of_group, terms_of};
@@ -183,14 +183,9 @@ pub async fn estimate(
     payer: &str,
     cycle: Option<CycleId>,
 ) -> Result<Vec<(Kind, BillBody)>, ApiError> {
-    // A closed cycle is folded again only for late or unpriced usage; a credit that became free does not reopen it.
-    let cycles = read.view.cycles(root)?;
-    let is_final = |cycle: CycleId| {
-        let is_issued = cycles.status(cycle, read.view.stamp) == Status::Issued;
-        let may_have_more = cycles.late.contains_key(&cycle) || read.view.unpriced_series(root, cycle) > 0;
-        is_issued && !may_have_more && !read.view.is_busy(root).unwrap_or(false)
-    };
-    if cycle.is_some_and(is_final) {
+    if let Some(cycle) = cycle
+        && billing::is_final(&read.view, root, cycle)?
+    {
         return Ok(Vec::new());
     }
 

@@ -1,6 +1,7 @@
 //! Calls that record and query usage.
 
 pub(crate) mod authorizations;
+pub(super) mod costs;
 pub(super) mod counters;
 pub(super) mod dry_run;
 mod refusals;

@@ -16,6 +16,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::query::{UsageLine, View};
 use reckoner_shard::pricing::catalogue::Meter;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
+use reckoner_shard::usage::series::SeriesKey;
 
 use super::counters::{bucket_start, with_its_size, with_lines};
 use crate::api::wire;
@@ -28,11 +29,11 @@ use crate::routing::context::Context;
 const CYCLES_MAX: u32 = 24;
 
 /// Rows of one answer.
-const ROWS_MAX: usize = 100_000;
+pub(super) const ROWS_MAX: usize = 100_000;
 
 /// What rows can be grouped and filtered by, beside attributes.
 const DIMENSIONS: [&str; 5] = ["account", "payer", "group", "operation", "region"];
-const ATTRIBUTE: &str = "attribute:";
+pub(super) const ATTRIBUTE: &str = "attribute:";
 
 /// A query that makes sense.
 struct Query {
@@ -122,20 +123,7 @@ impl Query {
     }
 
     fn dimension(&self, name: &str, line: &UsageLine, cycle: CycleId) -> String {
-        let series = &line.series;
-        let value = match name {
-            "account" => Some(series.account.as_str()),
-            "payer" => self.hierarchy.payer_of(&series.account, cycle).map(|payer| payer.as_str()),
-            "group" => self.hierarchy.group_of(&series.account, cycle).map(|group| group.as_str()),
-            "operation" => Some(series.operation.as_str()),
-            "region" => Some(series.region.as_str()),
-            _ => series
-                .attributes
-                .iter()
-                .find(|(own, _)| Some(&**own) == name.strip_prefix(ATTRIBUTE))
-                .map(|(_, own)| &**own),
-        };
-        value.unwrap_or_default().to_owned()
+        series_dimension(name, &line.series, &self.hierarchy, cycle).to_owned()
     }
 
     fn rows(&self, group: &[String], buckets: &BTreeMap<i64, Sum>) -> Vec<UsageWindow> {
@@ -162,6 +150,27 @@ impl Query {
         };
         self.bounds.windows(2).map(row).collect()
     }
+}
+
+/// The value of a dimension for a series. It is empty if the series has none.
+pub(super) fn series_dimension<'a>(
+    name: &str,
+    series: &'a SeriesKey,
+    hierarchy: &'a Hierarchy,
+    cycle: CycleId,
+) -> &'a str {
+    let value = match name {
+        "account" => Some(series.account.as_str()),
+        "payer" => hierarchy.payer_of(&series.account, cycle).map(|payer| payer.as_str()),
+        "group" => hierarchy.group_of(&series.account, cycle).map(|group| group.as_str()),
+        "operation" => Some(series.operation.as_str()),
+        "region" => Some(series.region.as_str()),
+        _ => {
+            let wanted = name.strip_prefix(ATTRIBUTE);
+            series.attributes.iter().find(|(name, _)| Some(&**name) == wanted).map(|(_, value)| &**value)
+        }
+    };
+    value.unwrap_or_default()
 }
 
 /// The meter by the newest version of the customer's catalogue.

@@ -108,8 +108,7 @@ impl Payments for PaymentsService {
         let latest = reckoner_shard::books::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
-            let next =
-                "set `stripe_key_file` or `payment_provider` on every node (for testing, use 'reckoner sandbox')";
+            let next = "set `stripe_key_file` or `payment_provider` on every node (a node with a test clock has its own sandbox)";
             return Err(ApiError::invalid(format!(
                 "cannot add a card because no payment provider is configured; {next}"
             ))

@@ -13,6 +13,7 @@ use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::due::DueStep;
 use reckoner_shard::machine::plain_close::PlainDue;
@@ -32,7 +33,7 @@ use crate::replica::bills_due::{BillsDue, DueBills};
 use crate::replica::folds::{FoldOutcome, FoldTask};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
-use crate::routing::recall;
+use crate::routing::{books, recall};
 
 /// Plain customers of a shard that are cut and wait for their bills, about: enough to keep the processors busy between
 /// two looks. A cut keeps a frozen copy of its slot until it is folded, so a month is not cut all at once.
@@ -192,7 +193,7 @@ impl CycleClock {
             // What follows from the time alone waits until a majority of clocks agrees what time it is.
             found.due.retain(|due| {
                 let by_date = matches!(due.step, DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall));
-                !by_date && !matches!(due.step, DueStep::Cut | DueStep::Compact)
+                !by_date && !matches!(due.step, DueStep::Cut | DueStep::Compact | DueStep::SubscriptionEvents)
             });
             found.plain.retain(|due| due.cut.is_some());
         }
@@ -230,6 +231,9 @@ impl CycleClock {
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
                 DueStep::Store => drop(to_store.insert((due.slot, cycle))),
                 DueStep::Recall => to_recall.push((root, cycle)),
+                DueStep::SubscriptionEvents => {
+                    commands.push(books::command(&self.context, (due.slot, SlotAction::SubscriptionEvents { root })))
+                }
             }
         }
         commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));

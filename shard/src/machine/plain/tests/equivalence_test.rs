@@ -160,7 +160,9 @@ proptest! {
                 let view = node.shard.state.view();
                 let memberships = view.slot(slot()).unwrap().memberships(&root);
                 let books = view.payers(&root, None, (&node.shard.blobs, view.stamp)).unwrap().remove(0).payer;
-                let told: Vec<String> = node.feed().iter().filter(|own| own.customer.as_ref() == Some(&root)).map(|own| own.body()).collect();
+                // Customers that are closed in bulk raise no events for the start and the renewals of their plans.
+                let is_shared = |name: &str| !matches!(name, "subscription.started" | "subscription.renewed");
+                let told: Vec<String> = node.feed().iter().filter(|own| own.customer.as_ref() == Some(&root) && is_shared(own.type_name())).map(|own| own.body()).collect();
                 let (balances, terms) = (view.cycles(&root).unwrap().balances.clone(), (view.hierarchy(&root), view.contracts(&root)));
                 (bills, books, told, view.usage(&root, month), balances, terms, memberships)
             });

@@ -70,6 +70,7 @@ impl Issuer {
             let command = match due.step {
                 DueStep::Bill { run } => Command::Billed { slot, roots: vec![self.node.fold(root, cycle, run)] },
                 DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause },
+                DueStep::SubscriptionEvents => subscription_events(root),
                 DueStep::Recall => self.node.shard.recall_newest(&root),
                 _ => Command::StoreCycle { slot, cycle },
             };

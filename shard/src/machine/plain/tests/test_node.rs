@@ -173,6 +173,7 @@ impl TestNode {
                 DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause },
                 DueStep::Compact => Command::Compact { slot: due.slot, cycle },
                 DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
+                DueStep::SubscriptionEvents => subscription_events(root),
                 DueStep::Recall => self.shard.recall_newest(&root),
                 DueStep::Bill { run } => Command::Billed { slot: due.slot, roots: vec![self.fold(root, cycle, run)] },
             };

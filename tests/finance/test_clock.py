@@ -74,6 +74,17 @@ class TestClock(ClockTest):
         estimates = [self.request(f"GET {ADA}/estimate{query}") for query in ("", "?cycle=current")]
         self.assertEqual([reply["bills"][0]["detail"]["cycle"] for reply in estimates], ["2026-01", "2026-02"])
 
+    def test_a_reference_never_bills_twice(self):
+        self.request("POST /v1/customers", {"customer": "ada", "plan": "pro"})
+        invoice = {"reference": "order-17", "lines": [{"description": "Workshop", "unit_price": "450"}]}
+        self.request(f"POST {ADA}/invoices", invoice)
+        self.advance("2026-06-01")
+        status, problem, _ = self.send(f"POST {ADA}/invoices", invoice)
+        self.assertEqual((status, "earlier cycle" in problem["detail"]), (409, True))
+        self.request(f"POST {ADA}/invoices", invoice | {"reference": "order-18"})
+        payables = [invoice["payable"] for invoice in self.request(f"GET {ADA}/invoices")["invoices"]]
+        self.assertEqual(payables.count("450.00"), 2)
+
     def test_the_clock_survives_a_crash_and_never_goes_back(self):
         self.advance("2026-02-03T12:00:00Z")
         self.process.kill()

@@ -19,6 +19,10 @@ impl GrantKey {
         GrantKey::new(xxh3_64_with_seed(id.as_bytes(), 1), format!("{amount} {prepayment}").as_bytes())
     }
 
+    pub fn of_one_off(payer: &str, reference: &str) -> GrantKey {
+        GrantKey::new(xxh3_64_with_seed(format!("{payer}\n{reference}").as_bytes(), 2), &[])
+    }
+
     /// The dates are left out, because a repeated request may imply others.
     pub fn of_clause(clause: &ClauseDocument) -> GrantKey {
         let mut terms = clause.clone();
@@ -36,7 +40,7 @@ impl GrantKey {
     }
 }
 
-/// The sorted keys of a customer's merged top-ups and ended grants.
+/// The sorted keys of a customer's merged top-ups, ended grants and one-off invoices.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PastGrants(Arc<[[u8; KEY_BYTES]]>);
 

@@ -9,8 +9,9 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillingRun, Inputs, Step};
-use crate::billing::invoicing::kind::{Cause, Void};
+use crate::billing::invoicing::kind::{Cause, OneOff, Void};
 use crate::contract::document::ClauseDocument;
+use crate::contract::past_grants::GrantKey;
 use crate::machine::state::{Blobs, CatalogueVersion, RootRow, governing};
 use crate::pricing::order::bits_of;
 
@@ -22,6 +23,22 @@ pub(in crate::machine) struct RunContext<'a> {
     pub machine: u32,
     pub index: u64,
     pub at: Timestamp,
+}
+
+impl RootRow {
+    /// A reference stays used when its invoice leaves memory with its cycle.
+    fn use_reference(&mut self, OneOff { payer, reference, .. }: &OneOff) -> Result<(), Refusal> {
+        let key = GrantKey::of_one_off(payer.as_str(), reference);
+        if self.past_grants.compare(key).is_some() {
+            let detail = format!(
+                "payer '{payer}' has used the reference '{reference}' for a one-off invoice of an earlier cycle; for a new \
+                 invoice, use a different reference"
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        self.past_grants.extend(&[key]);
+        Ok(())
+    }
 }
 
 impl RunContext<'_> {
@@ -48,6 +65,11 @@ impl RunContext<'_> {
             }
             _ => self.run(row, cycle, cause.clone()),
         };
+        if let Cause::OneOff(one_off) = cause
+            && self.machine >= THIRD_MACHINE
+        {
+            row.use_reference(one_off)?;
+        }
         if run.cause.takes_late_usage() {
             row.check_settled(cycle)?;
         }

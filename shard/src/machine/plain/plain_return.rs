@@ -98,7 +98,11 @@ impl RootRow {
 
         let hierarchy = Some(self.hierarchy.clone()).filter(|own| **own != plain.hierarchy());
         let (document, jobs, contracts) = (self.document, self.jobs.clone(), self.contracts[shared..].to_vec());
-        let has_documents = hierarchy.is_some() || document != NO_DOCUMENT || !jobs.is_empty() || !contracts.is_empty();
+        let has_documents = hierarchy.is_some()
+            || document != NO_DOCUMENT
+            || !jobs.is_empty()
+            || !contracts.is_empty()
+            || !self.past_grants.as_bytes().is_empty();
         plain.change_extras(|extras| {
             extras.carried = self.cycles.carried.as_deref().map(pack_carried).unwrap_or_default();
             extras.documents = has_documents.then(|| {

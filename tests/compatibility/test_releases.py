@@ -26,10 +26,19 @@ def without_untaxed(estimate):
     return estimate | {"lines": lines}
 
 
+REWORDED = (
+    r"the payer goes from (\S+) to clear",
+    r"the payer goes from \S+ to (\S+)",
+    r"instrument (\S+) is \w+",
+    r"nothing of (\S+) is open any more",
+    r"(payment \S+ of \S+ \S+) is refused \(.*\)",
+)
+
+
 def is_reworded(recorded, found):
-    """The sentence of a `payer.step` event has other words now, and still names a dunning level."""
-    levels = re.fullmatch(r"the payer goes from (\S+) to (\S+)", str(recorded))
-    return bool(levels) and f"'{levels[1] if levels[2] == 'clear' else levels[2]}'" in str(found)
+    """The sentences of some events without postings have other words now, and still name the same thing."""
+    matches = (re.fullmatch(pattern, str(recorded)) for pattern in REWORDED)
+    return any(match and match[1] in str(found) for match in matches)
 
 
 def differences(recorded, found, path=""):

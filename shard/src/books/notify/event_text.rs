@@ -105,7 +105,8 @@ impl Event {
         json!({ "type": self.type_name(), "timestamp": self.at, "data": self.data() }).to_string()
     }
 
-    /// One sentence for people.
+    /// One sentence for people. If the event has postings, it is also their description in the journal, so a new
+    /// wording would change exports of closed periods.
     pub fn text(&self) -> String {
         match &self.kind {
             EventKind::BillIssued { number, payable, currency, due, .. } => {
@@ -126,23 +127,28 @@ impl Event {
                 format!("{} of {} are {what}", sum.in_currency(*currency), self.name(item))
             }
             EventKind::Opening { name, amount, currency } => {
-                format!("opening balance {name}: {}", amount.in_currency(*currency))
+                format!("{name} is taken over: {}", amount.in_currency(*currency))
             }
 
             // Payments say who has them and why they failed.
+            EventKind::Payment(PaymentSummary {
+                id,
+                amount,
+                currency,
+                direction: Direction::In,
+                state: PaymentState::Refused,
+                failure: Some((class, code)),
+                ..
+            }) => {
+                let code = if code.is_empty() { String::new() } else { format!(" (reason code {code})") };
+                format!("payment {id} of {} is declined: {}{code}", amount.in_currency(*currency), explanation(*class))
+            }
             EventKind::Payment(own) => {
                 let is_out = own.direction == Direction::Out;
-                let state = match own.state.word_of(own.direction) {
-                    "refused" => "declined",
-                    "dropped" => "cancelled",
-                    word => word,
-                };
-                let why = own.failure.as_ref().map(|(class, code)| match &**code {
-                    "" => format!(": {}", explanation(*class)),
-                    code => format!(": {} (reason code {code})", explanation(*class)),
-                });
-                let (what, amount) =
-                    (if is_out { "cash refund" } else { "payment" }, own.amount.in_currency(own.currency));
+                let state = own.state.word_of(own.direction);
+                let why =
+                    own.failure.as_ref().map(|(class, code)| format!(" ({})", [class.word(), code].join(" ").trim()));
+                let (what, amount) = (if is_out { "payback" } else { "payment" }, own.amount.in_currency(own.currency));
                 format!("{what} {} of {amount} is {state}{}", own.id, why.unwrap_or_default())
             }
             EventKind::Dispute(own, dispute) => format!("the dispute of payment {} is {}", own.id, dispute.word()),
@@ -192,12 +198,9 @@ impl Event {
             EventKind::BankEntry { id, day, amount, currency, text } => {
                 format!("bank entry {id} of {day}: {} {text}", amount.in_currency(*currency))
             }
-            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unmatched again"),
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unplaced again"),
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
-                format!(
-                    "bank entry {id} is {}",
-                    if *is_providers { "a provider payout" } else { "not a customer payment" }
-                )
+                format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
             }
             EventKind::Sale(SaleChange { number, listing, sale, collected, .. }) => {
                 let ([sale, collected], bill) = (

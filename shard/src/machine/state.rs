@@ -26,7 +26,7 @@ use crate::base::calendar::Calendar;
 pub use crate::base::formats::MACHINE_VERSION;
 use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, ProducerId, ShardId, Slot};
+use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
@@ -575,4 +575,6 @@ pub struct PendingCatalogue {
     pub effective: CycleId,
     /// From then on it is forgotten.
     pub until: Timestamp,
+    /// The meters that it changes. Their usage from `effective` on waits. From machine version 3 on.
+    pub(super) changed_meters: Vec<MeterId>,
 }

@@ -79,10 +79,9 @@ impl State {
         self.check_possible(name, &version, requirements)?;
         let pending = Arc::make_mut(&mut self.pending);
         pending.retain(|_, pending| stamp < pending.until);
-        pending.insert(
-            hash,
-            PendingCatalogue { name: name.clone(), effective, until: Timestamp(stamp.0.saturating_add(PENDING_MAX)) },
-        );
+        let until = Timestamp(stamp.0.saturating_add(PENDING_MAX));
+        let changed_meters = if self.machine >= THIRD_MACHINE { changed_meters.to_vec() } else { Vec::new() };
+        pending.insert(hash, PendingCatalogue { name: name.clone(), effective, until, changed_meters });
         Ok(Done::Changed)
     }
 
@@ -479,10 +478,17 @@ pub(in crate::machine) fn check_not_pending(
 ) -> Result<(), Refusal> {
     let mut all = pending.values();
     let pending = all.find(|pending| pending.name == *name && pending.effective <= cycle && stamp < pending.until);
-    let Some(PendingCatalogue { effective, .. }) = pending else { return Ok(()) };
-    let detail =
-        format!("a new version of catalogue '{name}', effective from {effective}, is being activated; try again");
-    Err(Refusal::new(Reason::CatalogueChanging, detail))
+    pending.map_or(Ok(()), |pending| Err(pending.refusal()))
+}
+
+impl PendingCatalogue {
+    /// The retryable rejection of a change that has to wait for this version.
+    pub(in crate::machine) fn refusal(&self) -> Refusal {
+        let PendingCatalogue { name, effective, .. } = self;
+        let detail =
+            format!("a new version of catalogue '{name}', effective from {effective}, is being activated; try again");
+        Refusal::new(Reason::CatalogueChanging, detail)
+    }
 }
 
 /// The hash that a command needs beside it.

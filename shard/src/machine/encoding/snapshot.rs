@@ -23,7 +23,7 @@ use super::wire_moves;
 use super::wire_state;
 use super::wire_values::{cycle, hash, slot, text};
 use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, ShardId};
+use crate::base::id::{CatalogueName, MeterId, ShardId};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::metering::epochs::{Epochs, LatestEpoch};
@@ -130,6 +130,7 @@ impl View {
                     hash: hash.to_vec(),
                     effective: pending.effective.ordinal(),
                     until: pending.until.0,
+                    changed_meters: pending.changed_meters.iter().map(ToString::to_string).collect(),
                 })
                 .collect(),
             slots: self.slots.len() as u32,
@@ -308,7 +309,9 @@ fn restore_shard(
     let pending = header.pending.iter().map(|pending| {
         let name = CatalogueName::new(&pending.name).map_err(text)?;
         let (effective, until) = (cycle(pending.effective)?, Timestamp(pending.until));
-        Ok::<_, String>((hash(&pending.hash)?, PendingCatalogue { name, effective, until }))
+        let changed_meters = pending.changed_meters.iter().map(|id| MeterId::new(id).map_err(text));
+        let changed_meters = changed_meters.collect::<Result<_, _>>()?;
+        Ok::<_, String>((hash(&pending.hash)?, PendingCatalogue { name, effective, until, changed_meters }))
     });
     state.pending = Arc::new(pending.collect::<Result<_, _>>()?);
 

@@ -72,6 +72,8 @@ pub struct PendingCatalogue {
     /// When it is forgotten.
     #[prost(sint64, tag = "4")]
     pub until: i64,
+    #[prost(string, repeated, tag = "5")]
+    pub changed_meters: Vec<String>,
 }
 
 /// Freezes slots that leave.

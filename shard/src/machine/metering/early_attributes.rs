@@ -1,10 +1,8 @@
 //! Drops the attributes that a record brings before its meter has them. Producers can then be updated ahead of a meter
 //! version, and earlier cycles keep their series: a gauge or a maximum that was split in two would be billed twice.
 
-use super::meter_history::ordinal_at;
 use super::record::Record;
 use super::target::Target;
-use crate::base::time::Timestamp;
 use crate::machine::state::SlotData;
 use crate::usage::segment::Definition;
 use crate::usage::series::{Dimensions, dimensions_hash, series_hash};
@@ -34,11 +32,7 @@ fn reduced(data: &SlotData, record: &Record<'_>, owner: &Target) -> Option<Dimen
     let meter = &data.meters[usize::from(owner.meter)];
 
     // A record that is spread into the new version's cycle needs its attributes there. Splitting a sum is harmless.
-    let end = record.end.filter(|end| meter.spreads && *end > record.start);
-    let last = end.map_or(record.start, |end| Timestamp(end.0 - 1));
-    let calendar = data.roots[owner.root(data)].calendar();
-    let local = calendar.local(last.clamp(Timestamp::FIRST, Timestamp::END));
-    let cycle = ordinal_at(local, calendar);
+    let cycle = meter.last_cycle(record.start, record.end, data.roots[owner.root(data)].calendar());
     meter.changes_after(cycle).next()?;
 
     let sent = match record.definition {

@@ -178,6 +178,12 @@ impl State {
             ranges: Ranges::default(),
             newest: 0,
         };
+        for version in self.pending.values().filter(|version| !version.changed_meters.is_empty()) {
+            if self.stamp < version.until && counting.needs_version(version) {
+                counting.finish(meters, metrics, true);
+                return Err(version.refusal());
+            }
+        }
 
         // The mode decides how duplicates are detected.
         match segment.mode {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::ingest::SegmentCounter;
 use super::seller_limits::Catalogues;
 use crate::base::calendar::Calendar;
 use crate::base::formats::THIRD_MACHINE;
@@ -12,7 +13,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::newest_counting;
 use crate::machine::customers::roots::Root;
 use crate::machine::query::View;
-use crate::machine::state::{MeterRow, SlotData, State, governing};
+use crate::machine::state::{MeterRow, PendingCatalogue, SlotData, State, governing};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Bucket;
@@ -31,6 +32,12 @@ impl MeterRow {
     /// The bucket at a customer's local time.
     pub fn bucket_at(&self, local: Timestamp, calendar: &Calendar) -> Bucket {
         if self.changes.is_empty() { self.bucket } else { self.bucket_in(ordinal_at(local, calendar)) }
+    }
+
+    /// The ordinal of the last cycle in which a record of that period counts.
+    pub(super) fn last_cycle(&self, start: Timestamp, end: Option<Timestamp>, calendar: &Calendar) -> u32 {
+        let last = end.filter(|end| self.spreads && *end > start).map_or(start, |end| Timestamp(end.0 - 1));
+        ordinal_at(calendar.local(last.clamp(Timestamp::FIRST, Timestamp::END)), calendar)
     }
 
     pub(super) fn changes_after(&self, cycle: u32) -> impl Iterator<Item = &MeterChange> {
@@ -54,7 +61,7 @@ impl MeterRow {
 }
 
 /// The ordinal of the cycle of a local time, or of the nearest cycle that is supported.
-pub(super) fn ordinal_at(local: Timestamp, calendar: &Calendar) -> u32 {
+fn ordinal_at(local: Timestamp, calendar: &Calendar) -> u32 {
     calendar.cycle_of(local.clamp(Timestamp::FIRST, Timestamp(Timestamp::END.0 - 1))).ordinal()
 }
 
@@ -80,6 +87,24 @@ impl Catalogues<'_> {
             meter.id
         );
         Err(Refusal::new(Reason::UnknownMeter, detail))
+    }
+}
+
+impl SegmentCounter<'_> {
+    /// Whether a record has usage that a pending catalogue version will count in finer buckets or more series.
+    #[cold]
+    pub(super) fn needs_version(&self, version: &PendingCatalogue) -> bool {
+        let (data, segment) = (&self.live.data, self.segment);
+        let changed = data.meter_numbers(&version.name, &BTreeSet::from_iter(&version.changed_meters));
+        (0..segment.records as usize).any(|at| {
+            let Some(target) = self.target(at).ok().filter(|target| changed.contains(&target.meter)) else {
+                return false;
+            };
+            let start = segment.start_of(segment.start.get(at) as u64);
+            let end = segment.end_of(start, segment.end.get(at) as u64);
+            let (meter, root) = (&data.meters[usize::from(target.meter)], &data.roots[target.root(data)]);
+            meter.last_cycle(start, end, root.calendar()) >= version.effective.ordinal()
+        })
     }
 }
 
@@ -128,7 +153,7 @@ impl State {
             }
             live.thaw();
 
-            // Usage can arrive between the check and the activation, which must not fail.
+            // The activation must not fail. Usage can have arrived under machine version 2, or after the hold expired.
             let data = &mut live.data;
             let bucket_of = |row: &MeterRow| next.version_of(&row.id).map_or(row.bucket, |meter| meter.bucket);
             for (series, cycle) in Vec::from_iter(data.usage_since(rows.clone(), next.effective, self.stamp)) {

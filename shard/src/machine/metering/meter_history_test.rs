@@ -125,12 +125,20 @@ fn a_change_needs_a_cycle_without_usage() {
         assert_eq!(store.shard.command(hold(hourly("2024-09"))), Err(Reason::EffectiveTooEarly));
         assert_eq!(store.shard.command(hold(hourly("2024-10"))), Ok(Done::Changed));
 
-        // A record that arrives during the activation moves to the first hour of its old bucket.
-        send(&mut store, &[row(2, "2024-10-03T05:00:00Z", 7, None)]);
-        store.shard.activate(hourly("2024-10"), 3).unwrap();
-        send(&mut store, &[row(3, "2024-10-03T05:00:00Z", 9, None)]);
+        // Only usage of the new version's cycles waits for the activation.
         store.restart();
-        assert_eq!(counters(&mut store, "2024-10"), [(0, Some(hour), 7), (0, Some(53), 9)]);
+        let october = |number, quantity| [row(number, "2024-10-03T05:00:00Z", quantity, None)];
+        assert_eq!(send(&mut store, &october(2, 7)), "whole: CATALOGUE_CHANGING");
+        assert_eq!(send(&mut store, &[row(3, "2024-09-30T23:59:59Z", 1, None)]), "1 accepted");
+        assert_eq!(send(&mut store, &[Row { key: key("a", "bytes"), ..october(4, 1)[0].clone() }]), "1 accepted");
+
+        // After the hold has expired, a record moves to the first hour of its old bucket.
+        store.shard.stamp = time("2024-09-12");
+        assert_eq!(send(&mut store, &october(5, 9)), "1 accepted");
+        store.shard.activate(hourly("2024-10"), 3).unwrap();
+        assert_eq!(send(&mut store, &october(2, 7)), "1 accepted");
+        store.restart();
+        assert_eq!(counters(&mut store, "2024-10"), [(0, None, 1), (0, Some(hour), 9), (0, Some(53), 7)]);
     }
 }
 

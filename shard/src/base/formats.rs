@@ -15,7 +15,8 @@ use std::fmt;
 ///
 /// Version 3 accepts dated prices in closed cycles and before scheduled versions (`machine/customers/catalogues.rs`),
 /// has conditional changes (`machine/customers/etags.rs`), and restricts marketplace usage
-/// (`machine/metering/seller_limits.rs`). It limits credits by the open amount of each charge (`billing/open_items`).
+/// (`machine/metering/seller_limits.rs`). It limits credits by the open amount of each charge (`billing/open_items`),
+/// and keeps counted records for the usage archive (`machine/records`).
 pub const MACHINE_VERSION: u32 = 3;
 
 /// The machine version of release 0.2.0.
@@ -35,8 +36,11 @@ pub struct FormatRange {
 /// Log entries and their outcomes.
 pub const ENTRY: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
-/// Batches of usage records.
-pub const USAGE_BATCH: FormatRange = FormatRange { oldest: 1, newest: 1 };
+/// Batches of usage records. Only a batch with properties is written in version 2.
+pub const USAGE_BATCH: FormatRange = FormatRange { oldest: 1, newest: 2 };
+
+/// Blocks of counted records that wait for the usage archive.
+pub(crate) const ARCHIVE_BLOCK: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
 /// Runs of record ids on disk.
 pub const ID_RUN: FormatRange = FormatRange { oldest: 1, newest: 1 };

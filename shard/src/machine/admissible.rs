@@ -5,6 +5,7 @@
 use super::command::{COMMANDS_MAX, Command, DOCUMENT_BYTES_MAX};
 use super::customers::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
 use super::query::View;
+use super::records::ArchiveCommand;
 use super::state::{Blobs, CONTRACT_BYTES_MAX, newest};
 use crate::account::document::GRACE_HOURS_MAX;
 use crate::base::refusal::{Reason, Refusal};
@@ -74,6 +75,7 @@ fn is_leaders_own(command: &Command) -> bool {
             | Command::ForgetLevelRecords { .. }
             | Command::UpgradeStateMachine { .. }
             | Command::ExpireIds { .. }
+            | Command::Archive(ArchiveCommand::Cut | ArchiveCommand::Published { .. })
             | Command::Tick
     )
 }

@@ -205,6 +205,7 @@ impl State {
 
             // The rest maintain the state machine itself.
             Command::ExpireIds { before } => Ok(self.expire_ids(*before)),
+            Command::Archive(command) => self.change_archive(command, effects),
             Command::Tick => Ok(Done::Changed),
             Command::UpgradeStateMachine { version } => Ok(self.upgrade(*version)),
             Command::Digest => {
@@ -316,6 +317,7 @@ pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::FinishMigration { .. }
         | Command::ForgetLevelRecords { .. }
         | Command::ExpireIds { .. }
+        | Command::Archive(_)
         | Command::Tick
         | Command::Digest
         | Command::UpgradeStateMachine { .. } => Vec::new(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::authorization::change::HoldChange;
 use super::numbering::register::Reservations;
 use super::offboarding::request::OffboardingRequest;
+use super::records::ArchiveCommand;
 use super::takeover::request::Takeover;
 use crate::account::document::{Close, Grace};
 use crate::base::calendar::Calendar;
@@ -139,6 +140,9 @@ pub enum Command {
     /// Stores or releases the holds of authorized usage. From machine version 3 on.
     #[doc(hidden)]
     ChangeHolds(Box<HoldChange>),
+    /// Configures the usage archive, or advances its outbox. From machine version 3 on.
+    #[doc(hidden)]
+    Archive(ArchiveCommand),
 }
 
 impl Command {
@@ -516,7 +520,8 @@ pub enum Effect {
     PlainCut { slot: Slot },
     /// Their bills have numbers: what was remembered of their fold is no longer needed.
     PlainBilled { slot: Slot },
-    /// A page of history, an archive or a run of ids has left memory. It must be on disk before the next snapshot.
+    /// A page of history, an archive, a run of ids or a block of records has left memory. It must be on disk before the
+    /// next snapshot.
     ContentMade { slot: Slot, cycle: CycleId, hash: Hash, bytes: Vec<u8> },
     /// Slots have come as a whole: what their bills and archives are must be at hand before they are settled.
     SlotsVerified { id: u64 },

@@ -108,6 +108,7 @@ impl State {
         (self.catalogues, self.pending) = (before.catalogues.clone(), before.pending.clone());
         (self.migrations, self.promoted) = (before.migrations.clone(), None);
         (self.epochs, self.id_runs) = (before.epochs.clone(), before.id_runs.clone());
+        self.outbox = before.outbox.clone();
         self.recount_ids();
     }
 

@@ -7,6 +7,7 @@ use super::command::*;
 use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::invoicing::due::DueStep;
 use super::plain::plain_fold::DoubleFold;
+use super::records::ArchiveCommand;
 use super::state::{MACHINE_VERSION, State};
 use super::tests::test_shard::*;
 use crate::base::refusal::Reason;
@@ -78,6 +79,7 @@ fn halted(shard: &mut TestShard, fault: fn(&State) -> bool, entry: Vec<u8>) -> (
 #[test]
 fn usage_that_panics_halts_its_hierarchy_alone() {
     let (mut shard, neighbour) = (shard(), neighbour());
+    shard.ok(Command::Archive(ArchiveCommand::Configure { version: 1, is_recording: true }));
     let mut writer = Writer::new();
     write(&mut writer, "globex", "p", NUMBERED, &rows("g", 1, &[7]));
     write(&mut writer, "acme", "odd", NUMBERED, &rows("a", 1, &[13]));
@@ -89,6 +91,7 @@ fn usage_that_panics_halts_its_hierarchy_alone() {
     assert_eq!(told, ["1 accepted", "whole: HIERARCHY_HALTED", "1 accepted"]);
     assert_eq!(undone, [UndonePart { roots: vec![account("acme")], panic: "a fault was injected".to_owned() }]);
     assert_eq!(shard.state.view().halted(), [(slot_of("acme"), account("acme"), shard.index)]);
+    assert_eq!(shard.state.outbox().waiting_rows(), 2, "the row of the undone record is gone");
 
     // What it had can be read; it takes nothing, and nothing of it is due.
     assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 5);

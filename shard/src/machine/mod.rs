@@ -34,6 +34,8 @@ pub mod offboarding;
 #[doc(hidden)]
 pub mod preview;
 pub mod query;
+#[doc(hidden)]
+pub mod records;
 pub mod simulate;
 pub mod state;
 pub mod takeover;

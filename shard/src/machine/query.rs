@@ -9,6 +9,7 @@ use super::customers::roots::Root;
 use super::invoicing::fold_source::FoldCounter;
 use super::metering::epochs::Epochs;
 use super::moves::migration_table::SlotMigrations;
+use super::records::Outbox;
 use super::state::{
     CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, unknown_root,
@@ -47,6 +48,8 @@ pub struct View {
     pub(super) epochs: Epochs,
     pub(super) migrations: Arc<SlotMigrations>,
     pub(super) id_runs: Arc<IdRuns>,
+    /// Empty in a view of some slots, so that the next record does not copy the open block.
+    pub(super) outbox: Arc<Outbox>,
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
     /// Stands in for a hierarchy's row where a reader has expanded it, or recalled stored cycles of it.
@@ -76,7 +79,7 @@ impl State {
     /// A cheap, immutable picture of the whole shard: what was not written since the last one is shared with it.
     pub fn view(&mut self) -> View {
         let slots = self.slots.iter_mut().flatten().map(|live| (live.data.slot.0, live.freeze())).collect();
-        self.view_with(slots)
+        View { outbox: self.outbox.clone(), ..self.view_with(slots) }
     }
 
     /// The same with one slot alone, for a question about one hierarchy.
@@ -107,6 +110,7 @@ impl State {
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),
             id_runs: self.id_runs.clone(),
+            outbox: Arc::default(),
             slots,
             recalled: None,
             recalled_contents: BTreeMap::new(),
@@ -227,10 +231,12 @@ impl View {
 
     /// The same with some of its slots alone, so that it keeps no others in memory.
     pub fn only(&self, slots: &[Slot]) -> View {
-        let id_runs = if slots.contains(&ID_RUN_SLOT) { self.id_runs.clone() } else { Arc::default() };
+        let of_shard = slots.contains(&ID_RUN_SLOT).then(|| (self.id_runs.clone(), self.outbox.clone()));
+        let (id_runs, outbox) = of_shard.unwrap_or_default();
         let slots = slots.iter().filter_map(|slot| Some((slot.0, self.slot(*slot)?.clone()))).collect();
         View {
             id_runs,
+            outbox,
             identity: self.identity.clone(),
             catalogues: self.catalogues.clone(),
             pending: self.pending.clone(),

@@ -21,6 +21,7 @@ use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
 use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
+use super::records::Outbox;
 use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::calendar::Calendar;
 pub use crate::base::formats::MACHINE_VERSION;
@@ -110,6 +111,8 @@ pub struct SlotData {
     pub(super) last_totals: LastTotals,
     /// The ordinal of the first cycle in which `unique` meters compare ids as written; 0 if they always have.
     pub(super) exact_ids_since: u32,
+    /// How many rows it has given to the usage archive, which is the position of its next row.
+    pub(super) archive_rows: u64,
     /// `None` until usage is authorized.
     pub(super) holds: Option<Arc<HoldTable>>,
     pub homes: SortedMap<ProducerId, Home>,
@@ -155,6 +158,7 @@ impl SlotData {
             deduplication: Deduplication::default(),
             last_totals: LastTotals::default(),
             exact_ids_since: 0,
+            archive_rows: 0,
             holds: None,
             homes: SortedMap::default(),
             directory: Directory::default(),
@@ -185,6 +189,11 @@ impl SlotData {
     /// Whether an account is a plain customer.
     pub(super) fn is_plain(&self, account: &AccountId) -> bool {
         self.roots.number_of(account).is_some_and(|number| self.roots[number].plain().is_some())
+    }
+
+    /// Whether a customer's personal data has been erased.
+    pub(super) fn is_erased(&self, number: u32) -> bool {
+        self.customer_profiles.get(number).is_erased
     }
 
     /// What is known of accounts that moved.
@@ -221,6 +230,7 @@ impl SlotData {
             deduplication,
             last_totals: self.last_totals.clone(),
             exact_ids_since: self.exact_ids_since,
+            archive_rows: self.archive_rows,
             holds: self.holds.clone(),
             homes: self.homes.clone(),
             directory: self.directory.clone(),
@@ -390,6 +400,7 @@ pub struct State {
     pub(super) id_memory: IdShares,
     pub(super) queue_sizes: QueueSizes,
     pub(super) id_runs: Arc<IdRuns>,
+    pub(super) outbox: Arc<Outbox>,
     pub(super) epochs: Epochs,
     /// What of the slots is on its way from or to other shards.
     pub(super) migrations: Arc<SlotMigrations>,
@@ -430,6 +441,7 @@ impl State {
             id_memory: IdShares::default(),
             queue_sizes: QueueSizes::default(),
             id_runs: Arc::default(),
+            outbox: Arc::default(),
             epochs: Epochs::default(),
             migrations: Arc::default(),
             undone: None,

@@ -75,6 +75,9 @@ pub struct Meter {
     pub is_signed: bool,
     /// How digits beyond its scale are rounded; `None`: they are refused.
     pub round: Option<Rounding>,
+    /// Whether its records are kept if the cluster has a usage archive.
+    #[doc(hidden)]
+    pub is_archived: bool,
     /// Names of the attributes that a series may have, sorted; its size among them.
     pub attributes: Vec<Arc<str>>,
     /// Largest magnitude of a counter, as an integer at `scale`. Derived from the rates that can charge this meter so

@@ -149,6 +149,7 @@ impl Compiler<'_> {
             each_record: None,
             is_signed: false,
             round: None,
+            is_archived: false,
             attributes: Vec::new(),
             // Nothing is ever counted.
             ceiling: 0,

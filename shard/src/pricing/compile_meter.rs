@@ -92,6 +92,7 @@ impl Compiler<'_> {
                     each_record,
                     is_signed: meter.signed,
                     round: meter.round,
+                    is_archived: meter.archive.unwrap_or(true),
                     attributes,
                     ceiling: if meter.aggregation == Aggregation::TimeWeighted { LEVEL_MAX } else { COUNTER_MAX },
                     chooses_tiers: false,

@@ -167,7 +167,7 @@ pub enum RoundingAt {
 }
 
 /// A meter selects usage records and aggregates them into a quantity. A later catalogue version must keep every meter.
-/// It can change `round`. From a cycle that has no usage yet, it can also add `attributes` or set a finer `bucket`.
+/// It can change `round` and `archive`. From a cycle that has no usage yet, it can also add `attributes` or set a finer `bucket`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -229,6 +229,10 @@ pub struct MeterDocument {
     /// `amount` to 12 decimals. By default, such records are rejected. A later catalogue version can change this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round: Option<Rounding>,
+    /// If false, the usage archive does not keep this meter's records. A later catalogue version can change this field,
+    /// and the change applies as soon as that version is applied. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<bool>,
 }
 
 /// How a meter assigns a record that spans a period of time.

@@ -1,17 +1,18 @@
 //! The packed segment: the one form of usage on the socket, in the log and in apply. A writer, and a reader that checks
 //! everything once and then copies nothing. What the records mean lives elsewhere.
 //!
-//! # Byte format 1
+//! # Byte formats 1 and 2
 //! Integers without another note are LEB128 varints; *zigzag* maps signed to unsigned as `(n << 1) ^ (n >> 63)`.
 //! ```text
-//! batch      = 1 (u8), strings, segment*
+//! batch      = format (u8), strings, segment*               2 if a segment has properties, else 1
 //! strings    = count, (bytes, UTF-8)*                      every string of the batch, each once
 //! segment    = flags (u8), widths (3 x u8), unit (u8), slot, producer (string number), generation,
 //!              [epoch, zigzag(first - last number of the segment before), [first - previous]], [zigzag(as of)],
 //!              records, definitions, zigzag(base), definition*, columns
 //! flags      = bits 0..1 mode: 0 sequenced, 1 by id, 2 rerouted, 3 unordered (epoch and first: all but 1);
 //!              bit 2 previous follows (mode 0 only); bit 3 corrects follows;
-//!              bit 4 the records are restated totals, and their export's time follows (mode 1 only)
+//!              bit 4 the records are restated totals, and their export's time follows (mode 1 only);
+//!              bit 5 properties follow (format 2 only)
 //! widths     = two columns a byte, low nibble first: series, step | quantity, start | end, amount;
 //!              a nibble is 0 to 8 bytes, or 9 for 16 bytes; 0 = the column is absent, every value in it is 0
 //! unit       = times count in 10^unit nanoseconds, 0 to 9
@@ -27,6 +28,7 @@
 //!   amount     0 = none, else zigzag at 12 decimals, plus 1
 //!   ids        (mode 1) a length (u8) a record, then the bytes of all
 //!   corrects   (flag) a length (u8) a record, 0 = none, then the bytes of all
+//!   properties (flag) a length (u16) a record, 0 = none, then the bytes of all
 //! ```
 //! A generation of 0 says that only definitions are referenced. The number of the first record counts for the next
 //! segment's delta in all modes with numbers; before the first segment the last number is 0.
@@ -46,8 +48,15 @@ pub const BATCH_BYTES_MAX: usize = 4 << 20;
 pub const BATCH_SEGMENTS_MAX: usize = BATCH_RECORDS_MAX;
 /// Definitions of one batch: one a record at the very worst; each costs look-ups.
 pub const BATCH_DEFINITIONS_MAX: usize = BATCH_RECORDS_MAX;
-/// First byte of a batch.
-pub const FORMAT: u8 = formats::USAGE_BATCH.newest as u8;
+/// Bytes of one record's properties, as JSON.
+pub const PROPERTIES_BYTES_MAX: usize = 4_096;
+/// First byte of a batch without properties, which every release reads.
+pub const FORMAT: u8 = formats::USAGE_BATCH.oldest as u8;
+/// First byte of a batch with properties.
+#[doc(hidden)]
+pub const PROPERTIES_FORMAT: u8 = 2;
+/// The flag of a segment with properties.
+pub(super) const PROPERTIES_FLAG: u8 = 0b10_0000;
 /// The flags of a segment of restated totals.
 pub(super) const TOTALS_FLAGS: u8 = 0b1_0001;
 
@@ -188,6 +197,22 @@ impl<'a> Texts<'a> {
     }
 }
 
+/// The properties of each record in turn: a JSON object, or no bytes. Only their length is checked here.
+#[derive(Clone, Debug)]
+pub struct Properties<'a> {
+    lengths: &'a [[u8; 2]],
+    bytes: &'a [u8],
+}
+
+impl<'a> Iterator for Properties<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        let length = u16::from_le_bytes(*self.lengths.split_off_first()?);
+        self.bytes.split_off(..usize::from(length))
+    }
+}
+
 /// One checked segment.
 #[derive(Clone, Debug)]
 pub struct Segment<'a> {
@@ -209,6 +234,8 @@ pub struct Segment<'a> {
     pub amount: Column<'a>,
     pub ids: Option<Texts<'a>>,
     pub corrects: Option<Texts<'a>>,
+    /// They are kept in the usage archive, and are no part of a record's identity.
+    pub properties: Option<Properties<'a>>,
     /// Set if the records are restated totals: the time of their export. Their ids are then only labels.
     pub totals_as_of: Option<Timestamp>,
 }
@@ -261,7 +288,8 @@ impl<'a> Batch<'a> {
             return Err(too_large("bytes", bytes.len(), BATCH_BYTES_MAX));
         }
         let mut reader = Reader { rest: bytes };
-        if !formats::USAGE_BATCH.reads(reader.byte()?) {
+        let format = reader.byte()?;
+        if !formats::USAGE_BATCH.reads(format) {
             return Err(malformed("the batch format (its first byte) is not supported by this version of Reckoner"));
         }
         let count = reader.count("strings", bytes.len())?;
@@ -277,6 +305,9 @@ impl<'a> Batch<'a> {
         let mut definitions = 0;
         while !reader.rest.is_empty() {
             let segment = reader.segment(&strings, &mut before)?;
+            if segment.properties.is_some() && format < PROPERTIES_FORMAT {
+                return Err(malformed("a segment (group of records) has properties, which need batch format 2"));
+            }
             batch.records += segment.records as usize;
             definitions += segment.definitions.len();
             batch.segments.push(segment);
@@ -363,6 +394,7 @@ impl<'a> Reader<'a> {
     fn segment(&mut self, strings: &[&'a str], before: &mut Before) -> Result<Segment<'a>, Refusal> {
         // The header says who sent the segment and how much follows.
         let flags = self.byte()?;
+        let (flags, has_properties) = (flags & !PROPERTIES_FLAG, flags & PROPERTIES_FLAG != 0);
         let widths = [self.byte()?, self.byte()?, self.byte()?];
         let unit = self.byte()?;
         if (flags > 0b1111 && flags != TOTALS_FLAGS) || unit > 9 {
@@ -412,6 +444,7 @@ impl<'a> Reader<'a> {
             _ => None,
         };
         let corrects = if flags & 0b1000 != 0 { Some(self.texts(records, 0)?) } else { None };
+        let properties = if has_properties { Some(self.properties(records)?) } else { None };
 
         let unit = 10i64.pow(u32::from(unit));
         let segment = Segment {
@@ -431,6 +464,7 @@ impl<'a> Reader<'a> {
             amount,
             ids,
             corrects,
+            properties,
             totals_as_of,
         };
         before.last = segment.check_numbers()?.unwrap_or(before.last);
@@ -526,6 +560,15 @@ impl<'a> Reader<'a> {
         }
         let total = lengths.iter().map(|length| usize::from(*length)).sum();
         Ok(Texts { lengths, bytes: self.take(total)? })
+    }
+
+    fn properties(&mut self, records: usize) -> Result<Properties<'a>, Refusal> {
+        let (lengths, _) = self.take(records * 2)?.as_chunks();
+        let sizes = lengths.iter().map(|length| usize::from(u16::from_le_bytes(*length)));
+        if sizes.clone().any(|size| size > PROPERTIES_BYTES_MAX) {
+            return Err(malformed(&format!("a record's properties have more than {PROPERTIES_BYTES_MAX} bytes")));
+        }
+        Ok(Properties { lengths, bytes: self.take(sizes.sum())? })
     }
 }
 

@@ -186,7 +186,7 @@ fn limits_and_forms_are_checked() {
         assert_eq!(Batch::read(bytes).unwrap_err().reason, expected, "{:?}", &bytes[..bytes.len().min(20)]);
     }
     check(&[], Reason::Malformed);
-    check(&[2, 0], Reason::Malformed);
+    check(&[3, 0], Reason::Malformed);
     check(&vec![1; BATCH_BYTES_MAX + 1], Reason::BatchTooLarge);
     // Flags: an unknown one; previous by id; unit 10; slot 4096; more records than a batch has; a 65-bit varint.
     let segment = |flags, unit, rest: &[u8]| [&[1, 1, 1, b'p', flags, 0, 0, 0, unit][..], rest].concat();

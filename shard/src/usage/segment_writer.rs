@@ -6,7 +6,9 @@ use std::ops::Range;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-use super::segment::{Before, FORMAT, Reference, TOTALS_FLAGS};
+use super::segment::{
+    Before, FORMAT, PROPERTIES_BYTES_MAX, PROPERTIES_FLAG, PROPERTIES_FORMAT, Reference, TOTALS_FLAGS,
+};
 use super::series::{Dimensions, SeriesKey};
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::time::{SECOND, Timestamp};
@@ -65,6 +67,10 @@ pub struct Writer {
     /// The encoded dimensions of the latest definition; kept for their memory.
     dimensions: Vec<u8>,
     totals_as_of: Option<Timestamp>,
+    /// The properties of the open segment, as they are stored. Records after the last one with properties are missing.
+    property_lengths: Vec<u8>,
+    properties: Vec<u8>,
+    has_properties: bool,
 }
 
 /// The segment that is being written.
@@ -250,6 +256,23 @@ impl Writer {
         self.records += 1;
     }
 
+    /// Gives the record that was pushed last its properties: a JSON object, or no bytes.
+    ///
+    /// # Panics
+    /// Without such a record, if it has properties already, or if they exceed [`PROPERTIES_BYTES_MAX`].
+    #[inline]
+    pub fn set_properties(&mut self, properties: &[u8]) {
+        if properties.is_empty() {
+            return;
+        }
+        let records = self.open.as_ref().map_or(0, |open| open.series.len());
+        assert!(self.property_lengths.len() < records * 2, "properties follow their record, once");
+        assert!(properties.len() <= PROPERTIES_BYTES_MAX, "properties have at most {PROPERTIES_BYTES_MAX} bytes");
+        self.property_lengths.resize(records * 2 - 2, 0);
+        self.property_lengths.extend_from_slice(&(properties.len() as u16).to_le_bytes());
+        self.properties.extend_from_slice(properties);
+    }
+
     /// Records so far, over all segments.
     pub fn records(&self) -> usize {
         self.records
@@ -260,14 +283,14 @@ impl Writer {
         let open = self.open.as_ref().map_or(0, |open| {
             64 + open.definitions.len() + open.ids.len() + open.corrects.len() + open.series.len() * 24
         });
-        16 + self.strings.len() + self.body.len() + open
+        16 + self.strings.len() + self.body.len() + self.property_lengths.len() + self.properties.len() + open
     }
 
     /// The batch's bytes.
     pub fn finish(mut self) -> Vec<u8> {
         self.close();
         let mut bytes = Vec::with_capacity(1 + 5 + self.strings.len() + self.body.len());
-        bytes.push(FORMAT);
+        bytes.push(if self.has_properties { PROPERTIES_FORMAT } else { FORMAT });
         put_varint(&mut bytes, self.numbers.len() as u64);
         bytes.extend_from_slice(&self.strings);
         bytes.extend_from_slice(&self.body);
@@ -305,6 +328,7 @@ impl Writer {
         };
         let out = &mut self.body;
         let flags = mode | u8::from(previous.is_some()) << 2 | u8::from(has_corrects) << 3;
+        let flags = if self.properties.is_empty() { flags } else { flags | PROPERTIES_FLAG };
         out.push(if self.totals_as_of.is_some() { flags | TOTALS_FLAGS } else { flags });
         let widths_at = out.len();
         out.extend_from_slice(&[0, 0, 0, unit]);
@@ -362,6 +386,12 @@ impl Writer {
         out.extend_from_slice(&open.ids);
         out.extend_from_slice(&open.corrects_lengths);
         out.extend_from_slice(&open.corrects);
+        if !self.properties.is_empty() {
+            self.property_lengths.resize(open.series.len() * 2, 0);
+            out.append(&mut self.property_lengths);
+            out.append(&mut self.properties);
+            self.has_properties = true;
+        }
         if !open.series.is_empty() && mode != 1 {
             self.before.last = open.last;
         }

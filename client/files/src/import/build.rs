@@ -280,6 +280,7 @@ impl Meters {
                 each_record: None,
                 signed: false,
                 round: None,
+                archive: None,
                 id: id.to_owned(),
                 service: item.service.clone(),
                 usage_type: item.usage_type.clone(),

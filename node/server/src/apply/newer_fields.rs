@@ -69,6 +69,8 @@ const THIRD_FIELDS: &[(&str, &str)] = &[
     (r#""cities":[""#, "rates.cities"),
     (r#""additional":true"#, "rates.additional"),
     (r#""postal_rates":{"#, "postal_rates"),
+    (r#","archive":false"#, "meters.archive"),
+    (r#","archive":true"#, "meters.archive"),
 ];
 
 /// Checks the canonical JSON of some documents.

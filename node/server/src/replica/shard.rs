@@ -284,6 +284,7 @@ impl Shard {
             | Command::Audited { .. }
             | Command::ChangeCustomer(_)
             | Command::ChangeHolds(_)
+            | Command::Archive(_)
             | Command::CreateCustomer { .. } => self.machine_version() < THIRD_MACHINE,
             _ => false,
         };

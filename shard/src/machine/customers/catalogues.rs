@@ -45,7 +45,7 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let catalogue = self.check_successor(name, &version)?;
-        self.lower_ceilings(name, &catalogue);
+        self.update_meter_rows(name, &catalogue);
         let newest = self.catalogues.get(name).and_then(|known| self.compiled.get(&known.last()?.hash));
         if let Some(before) = newest.cloned() {
             self.change_meters(&before, &catalogue);
@@ -339,8 +339,10 @@ impl State {
         }
     }
 
-    /// Counters stay below what every version in use can charge exactly.
-    fn lower_ceilings(&mut self, name: &CatalogueName, catalogue: &Catalogue) {
+    /// Counters stay below what every version in use can charge exactly. The newest version says what is archived.
+    fn update_meter_rows(&mut self, name: &CatalogueName, catalogue: &Catalogue) {
+        let is_newest =
+            self.version_at(name, CycleId::LAST).is_none_or(|newest| newest.effective <= catalogue.effective);
         for live in self.slots.iter_mut().flatten() {
             let Some(number) = live.data.catalogues.iter().position(|known| known == name) else {
                 continue;
@@ -348,8 +350,11 @@ impl State {
             live.thaw();
             let rows = Arc::make_mut(&mut live.data.meters).iter_mut();
             for row in rows.filter(|row| usize::from(row.catalogue) == number) {
-                let index = catalogue.meter_by_id(row.id.as_str());
-                row.ceiling = index.map_or(row.ceiling, |index| row.ceiling.min(catalogue.meter(index).ceiling));
+                let Some(meter) = catalogue.version_of(&row.id) else { continue };
+                row.ceiling = row.ceiling.min(meter.ceiling);
+                if is_newest {
+                    row.is_archived = meter.is_archived;
+                }
             }
         }
     }

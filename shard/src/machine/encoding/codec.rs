@@ -34,6 +34,7 @@ use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
 };
 use crate::machine::offboarding::request::OffboardingRequest;
+use crate::machine::records::ArchiveCommand;
 use crate::machine::takeover::request::Takeover;
 use crate::placement::SlotRange;
 use crate::pricing::waves::WaveChange;
@@ -278,6 +279,7 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::GrantNumbers(own) => Kind::GrantNumbers(own.clone()),
         Command::Books(own) => Kind::Books(own.encode()),
         Command::ChangeHolds(change) => Kind::ChangeHolds(change.encode()),
+        Command::Archive(command) => Kind::Archive(command.encode()),
         Command::Offboard(own) => Kind::Offboard(own.encode()),
         Command::TakeOver(own) => Kind::TakeOver(own.encode()),
         Command::ExpireIds { before } => Kind::ExpireIds(before.0),
@@ -414,6 +416,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         Kind::GrantNumbers(own) => Command::GrantNumbers(own),
         Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
         Kind::ChangeHolds(bytes) => Command::ChangeHolds(HoldChange::decode(&bytes)?.into()),
+        Kind::Archive(bytes) => Command::Archive(ArchiveCommand::decode(&bytes)?),
         Kind::Offboard(own) => Command::Offboard(OffboardingRequest::decode(&own)?),
         Kind::TakeOver(own) => Command::TakeOver(Box::new(Takeover::decode(&own)?)),
         Kind::ExpireIds(before) => Command::ExpireIds { before: Timestamp(before) },

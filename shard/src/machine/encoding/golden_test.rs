@@ -41,6 +41,7 @@ use crate::machine::moves::slot_migration_test::empty;
 use crate::machine::numbering::register::{NumberRange, Reservation, Reservations};
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::plain::plain_fold::DoubleFold;
+use crate::machine::records::ArchiveCommand;
 use crate::machine::state::{MACHINE_VERSION, State};
 use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
 use crate::machine::tests::test_bill_store::TestBillStore;
@@ -212,6 +213,15 @@ fn history() -> Vec<TestShard> {
     for (name, action) in [("hooli", OffboardingAction::EndNow), ("soylent", OffboardingAction::Delete)] {
         store.shard.ok(Command::Offboard(OffboardingRequest { root: account(name), action }));
     }
+
+    // The archive keeps a record with properties, and then has rows waiting.
+    store.shard.ok(Command::Archive(ArchiveCommand::Configure { version: 1, is_recording: true }));
+    let mut writer = Writer::new();
+    write(&mut writer, "acme", "p", rerouted, &[Row { start: time("2024-11-02"), ..rows("a", 950, &[3]).remove(0) }]);
+    writer.set_properties(br#"{"user":"ann"}"#);
+    assert_eq!(words(&store.shard.push(writer), 0, 1), "1 accepted");
+    store.shard.ok(Command::Archive(ArchiveCommand::Cut));
+    store.shard.ok(Command::Archive(ArchiveCommand::Published { number: 1, version: 1 }));
 
     // A total is restated.
     for total in [40, 70] {
@@ -472,6 +482,7 @@ fn kind(command: &Command) -> &'static str {
         Command::Audited { .. } => "audited",
         Command::ChangeHolds(_) => "change-holds",
         Command::CreateCustomer { .. } => "create-customer",
+        Command::Archive(_) => "archive",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -479,7 +490,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 39;
+const KINDS: usize = 40;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

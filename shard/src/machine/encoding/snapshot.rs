@@ -30,6 +30,8 @@ use crate::machine::metering::epochs::{Epochs, LatestEpoch};
 use crate::machine::moves::migration_table::{ArrivingSlots, SlotMigrations};
 use crate::machine::plain::plain_root::Profiles;
 use crate::machine::query::View;
+use crate::machine::records::Outbox;
+use crate::machine::records::wire::OutboxPart;
 use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, State};
 use crate::placement::SLOTS;
 use crate::usage::id_runs::{IdRun, IdRuns};
@@ -42,6 +44,8 @@ pub const ARRIVING_SECTION: u32 = HEADER_SECTION + 1;
 pub const EPOCHS_SECTION: u32 = HEADER_SECTION + 2;
 /// The section that lists the runs of record ids.
 pub const ID_RUNS_SECTION: u32 = HEADER_SECTION + 3;
+/// The section of the records that wait for the usage archive.
+const OUTBOX_SECTION: u32 = HEADER_SECTION + 4;
 
 /// Why a snapshot cannot be taken as a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +73,7 @@ impl View {
         for runs in self.id_runs.runs.chunks(PART_ROWS) {
             sink(ID_RUNS_SECTION, &with_checksum(&wire_ids::IdRuns { runs: runs.iter().map(run_to_wire).collect() }));
         }
+        std::mem::take(&mut self.outbox).write(&mut |part| sink(OUTBOX_SECTION, &with_checksum(&part)));
         for data in std::mem::take(&mut self.slots).into_values() {
             write_slot_with_checksums(&data, &mut |part| sink(u32::from(data.slot.0), part));
         }
@@ -162,6 +167,7 @@ impl State {
         let mut arriving: BTreeMap<u64, ArrivingSlots> = BTreeMap::new();
         let mut epochs = Epochs::default();
         let mut id_runs = Vec::new();
+        let mut outbox = OutboxPart::default();
         let mut reader = SlotsReader::default();
         for (section, bytes) in parts {
             let bad = |why: String| BadSnapshot { section, why };
@@ -187,6 +193,9 @@ impl State {
                         id_runs.push(run_from_wire(&run).map_err(bad)?);
                     }
                 }
+                OUTBOX_SECTION => {
+                    outbox.merge(verified(&bytes).map_err(bad)?).map_err(|error| bad(error.to_string()))?
+                }
                 _ => reader.take(section, &bytes)?,
             }
         }
@@ -194,7 +203,8 @@ impl State {
         let bad = |why: String| BadSnapshot { section: HEADER_SECTION, why };
         let header = header.ok_or_else(|| bad("the section is missing".to_owned()))?;
         let state = restore_shard(&header, slots, arriving, id_runs, newest).map_err(bad)?;
-        Ok(State { epochs, ..state })
+        let outbox = Outbox::restore(outbox).map_err(|why| BadSnapshot { section: OUTBOX_SECTION, why })?;
+        Ok(State { epochs, outbox: Arc::new(outbox), ..state })
     }
 }
 

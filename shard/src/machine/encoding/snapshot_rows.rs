@@ -125,7 +125,8 @@ pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
         records: u32::from(meter.of_amount)
             | u32::from(meter.keeps_records) << 1
             | u32::from(meter.spreads) << 2
-            | u32::from(meter.is_signed) << 3,
+            | u32::from(meter.is_signed) << 3
+            | u32::from(!meter.is_archived) << 4,
         each_record: numbers.map(|number| number.to_le_bytes().to_vec()).collect(),
         sizes: meter.each_record.iter().flat_map(|own| &own.sizes).map(|(name, _)| name.to_string()).collect(),
     }
@@ -159,6 +160,7 @@ pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, Str
         spreads: meter.records & 4 != 0,
         each_record: each_record_from_wire(meter)?.map(Arc::new),
         is_signed: meter.records & 8 != 0,
+        is_archived: meter.records & 16 == 0,
         since: meter.since,
         ceiling: i128::from_le_bytes(ceiling),
     })

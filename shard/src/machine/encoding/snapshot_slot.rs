@@ -60,6 +60,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         expired_ids: data.deduplication.recent.expired.map(mark_to_wire),
         packs_customers: data.roots.packs(),
         exact_ids_since: data.exact_ids_since,
+        archive_rows: data.archive_rows,
         level_records_made: data.level_records().made(),
         ..wire_state::SlotPart::default()
     };
@@ -267,7 +268,7 @@ pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profil
         }
         data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
     }
-    data.exact_ids_since = part.exact_ids_since;
+    (data.exact_ids_since, data.archive_rows) = (part.exact_ids_since, part.archive_rows);
     if !part.holds.is_empty() {
         data.holds = Some(Arc::new(HoldTable::read(&part.holds)?));
     }

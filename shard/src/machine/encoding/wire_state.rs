@@ -205,6 +205,9 @@ pub struct SlotPart {
     /// In the last part.
     #[prost(uint32, tag = "55")]
     pub exact_ids_since: u32,
+    /// In the last part.
+    #[prost(uint64, tag = "56")]
+    pub archive_rows: u64,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

@@ -10,6 +10,7 @@ use crate::base::id::Slot;
 use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
 use crate::machine::query::View;
+use crate::machine::records::Block;
 use crate::usage::id_runs::{ID_RUN_SLOT, IdRun, time_of};
 
 /// Names a bill's body, an archive of counters, a page of history or a run of ids. They are kept in this order.
@@ -79,10 +80,12 @@ impl View {
             .collect()
     }
 
-    /// The runs of record ids that the shard has, or that its slots carry.
+    /// The runs of record ids that the shard has or that its slots carry, and the blocks of its outbox. A node stores
+    /// both alike, and deletes them when no state names them.
     pub fn id_run_contents(&self) -> impl Iterator<Item = ContentId> {
         let carried = self.slots.values().flat_map(|slot| &slot.deduplication.recent.carried);
-        self.id_runs.runs.iter().chain(carried).map(ContentId::of_id_run)
+        let blocks = self.outbox.sealed().iter().map(Block::content);
+        self.id_runs.runs.iter().chain(carried).map(ContentId::of_id_run).chain(blocks)
     }
 
     /// The pages of history that a cycle has.

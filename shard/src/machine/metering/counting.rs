@@ -38,21 +38,32 @@ pub(super) struct CountResult {
     pub cycle: u32,
 }
 
-/// Counts a record.
+/// What a record added to one counter.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Addition {
+    pub series: u32,
+    /// Ordinal.
+    pub cycle: u32,
+    pub late: bool,
+    pub quantity: i128,
+}
+
+/// Counts a record, and appends its additions to `additions` if that is given.
 pub(super) fn count(
     live: &mut LiveSlot,
     record: &Record<'_>,
     window: &Window,
     catalogues: &Catalogues<'_>,
+    additions: Option<&mut Vec<Addition>>,
 ) -> Result<CountResult, Refusal> {
     check_times(record.start, record.end)?;
     let target = record.owner(live)?;
     if let Some(dimensions) = dimensions_in_cycle(&live.data, record, &target) {
-        return count_under(live, record, &dimensions, window, catalogues);
+        return count_under(live, record, &dimensions, window, catalogues, additions);
     }
     let own = &live.data.meters[usize::from(record.target.meter)];
     if let Some(end) = record.end.filter(|end| own.spreads && *end > record.start) {
-        return count_spread(live, record, end, window, catalogues);
+        return count_spread(live, record, end, window, catalogues, additions);
     }
     let data = &live.data;
     let root = target.root(data);
@@ -128,6 +139,9 @@ pub(super) fn count(
     let number = target.number_in(live, record.definition);
     let data = &mut live.data;
     address.count(data, number, sum);
+    if let Some(additions) = additions {
+        additions.push(Addition { series: number, cycle: ordinal, late, quantity });
+    }
     if let (Some(at), Some((_, observation, _))) = (left_at, &noted) {
         let name = record.name.to_bytes();
         data.hand_over(Level { number, since: record.start, name, value: observation.value }, at);
@@ -157,10 +171,12 @@ fn count_under(
     dimensions: &Dimensions,
     window: &Window,
     catalogues: &Catalogues<'_>,
+    additions: Option<&mut Vec<Addition>>,
 ) -> Result<CountResult, Refusal> {
     let definition = definition_of(dimensions);
     let target = Target { metric: None, number: None, hash: dimensions_hash(&definition), ..record.target };
-    let counted = count(live, &Record { target, definition: Some(&definition), ..*record }, window, catalogues)?;
+    let reduced = Record { target, definition: Some(&definition), ..*record };
+    let counted = count(live, &reduced, window, catalogues, additions)?;
     Ok(CountResult { series: record.target.number.unwrap_or(u32::MAX), ..counted })
 }
 
@@ -310,6 +326,7 @@ fn count_spread(
     end: Timestamp,
     window: &Window,
     catalogues: &Catalogues<'_>,
+    mut additions: Option<&mut Vec<Addition>>,
 ) -> Result<CountResult, Refusal> {
     let meter = live.data.meters[usize::from(record.target.meter)].clone();
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
@@ -371,6 +388,14 @@ fn count_spread(
             series = number;
         }
         address.count(&mut live.data, number, sum);
+        if let Some(additions) = &mut additions {
+            additions.push(Addition {
+                series: number,
+                cycle: address.cycle,
+                late: address.late,
+                quantity: share.quantity,
+            });
+        }
         if address.late {
             live.note_late(share.target.root(&live.data), share.cycle, window.machine);
         }

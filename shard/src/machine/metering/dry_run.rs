@@ -53,6 +53,6 @@ impl State {
             corrected: sent.corrects.as_deref().unwrap_or_default().as_bytes(),
         };
         catalogues.check_not_earnings(&live.data, record.target.meter)?;
-        count(live, &record, window, &catalogues).map(drop)
+        count(live, &record, window, &catalogues, None).map(drop)
     }
 }

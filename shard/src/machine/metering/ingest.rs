@@ -3,12 +3,14 @@
 //! `usage::deduplication`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::counting::count;
 use super::first_use::FIRST_USE_STEPS;
 use super::id_store::IdStore;
 use super::read_ahead::SEGMENTS_TOGETHER;
 use super::record::{Record, RecordName};
+use super::recorder::Recorder;
 use super::sealing::SEALING_MACHINE;
 use super::seller_limits::Catalogues;
 use super::target::{Target, account_of, unknown_account};
@@ -25,7 +27,7 @@ use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
 use crate::usage::deduplication::Producer;
 use crate::usage::last_totals::{RESTATING_MACHINE, not_supported_yet};
 use crate::usage::numbers::NumberStatus;
-use crate::usage::segment::{Batch, Mode, Reference, Segment, signed};
+use crate::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment, signed};
 
 /// Records decoded at once: their columns fit the first-level cache, and their adds overlap in flight.
 const BLOCK: usize = 128;
@@ -51,6 +53,11 @@ impl State {
             Ok(batch) if self.machine < RESTATING_MACHINE && has_totals(&batch) => {
                 return BatchVerdict { refused: Some(not_supported_yet()), slot_epoch, segments: Vec::new() };
             }
+            Ok(_) if self.machine < THIRD_MACHINE && bytes[0] >= PROPERTIES_FORMAT => {
+                let detail = "records with `properties` need every node to run this release; finish the upgrade first";
+                let refused = Some(Refusal::new(Reason::InvalidValue, detail));
+                return BatchVerdict { refused, slot_epoch, segments: Vec::new() };
+            }
             Ok(batch) => batch,
             Err(refusal) => return BatchVerdict { refused: Some(refusal), slot_epoch, segments: Vec::new() },
         };
@@ -70,7 +77,7 @@ impl State {
             let admitted = self.check_writer(segment, &mut writer);
             let count = |state: &mut State| {
                 let new_series = (!segment.definitions.is_empty()).then(|| state.next_series(segment.slot));
-                let counted = state.ingest_segment((at, segment), notes, &mut window, &mut defined)?;
+                let counted = state.ingest_segment((at, segment), notes, &mut window, &mut defined, effects)?;
                 new_series.into_iter().for_each(|from| state.watch_first_use(segment.slot, from, &mut steps));
                 Ok(counted)
             };
@@ -130,6 +137,7 @@ impl State {
         notes: &UsageNotes,
         window: &mut Window,
         defined: &mut Vec<Result<Target, Refusal>>,
+        effects: &mut Vec<Effect>,
     ) -> Result<SegmentResult, Refusal> {
         // These checks refuse the whole segment before anything changes.
         self.check_owned(segment.slot)?;
@@ -165,7 +173,10 @@ impl State {
         let define = |definition| Target::of_definition(live, &catalogues, definition);
         defined.clear();
         defined.extend(segment.definitions.iter().map(define));
+        let recorder =
+            self.outbox.is_recording.then(|| Recorder::new(Arc::make_mut(&mut self.outbox), effects, segment));
         let mut counting = SegmentCounter {
+            recorder,
             live,
             catalogues,
             is_simulation: self.is_simulation,
@@ -323,6 +334,7 @@ pub(super) struct SegmentCounter<'a> {
     /// What the definitions came to.
     defined: &'a mut [Result<Target, Refusal>],
     pub ranges: Ranges,
+    recorder: Option<Recorder<'a>>,
     /// Ordinal of the newest cycle that a record counted in.
     newest: u32,
 }
@@ -335,7 +347,7 @@ impl<'a> SegmentCounter<'a> {
             let used =
                 (metrics..data.series.metrics.len()).map(|metric| usize::from(data.series.metrics[metric].meter));
             let until = used.map(|meter| meter + 1).max().unwrap_or(0).max(meters);
-            std::sync::Arc::make_mut(&mut data.meters).truncate(until);
+            Arc::make_mut(&mut data.meters).truncate(until);
         }
         let number = |defined: &Result<Target, Refusal>| defined.as_ref().ok().and_then(|target| target.number);
         let told = if is_brief { &[][..] } else { self.defined };
@@ -363,7 +375,13 @@ impl<'a> SegmentCounter<'a> {
         if !self.is_simulation {
             self.catalogues.check_not_earnings(&self.live.data, record.target.meter)?;
         }
-        let counted = count(self.live, record, self.window, &self.catalogues)?;
+        let is_archived = || self.live.data.meters[usize::from(record.target.meter)].is_archived;
+        let mut recorder = self.recorder.as_mut().filter(|_| is_archived());
+        let additions = recorder.as_mut().map(|recorder| &mut recorder.additions);
+        let counted = count(self.live, record, self.window, &self.catalogues, additions)?;
+        if let Some(recorder) = recorder {
+            recorder.keep(&mut self.live.data, (self.segment, at), record, self.stamp);
+        }
         self.newest = self.newest.max(counted.cycle);
         if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)
             && let Ok(target) = &mut self.defined[index as usize]
@@ -505,6 +523,9 @@ impl<'a> SegmentCounter<'a> {
         let is_plain =
             if meter.changes.is_empty() { meter.is_plain() } else { meter.is_plain_in(ordinal, &data.series, series) };
         if !counts || meta.checked() || !is_plain || meter.is_signed || ordinal < meter.since || quantity < 0 {
+            return false;
+        }
+        if self.recorder.is_some() && meter.is_archived {
             return false;
         }
         let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {

@@ -27,6 +27,8 @@ pub struct MeterRow {
     pub spreads: bool,
     pub each_record: Option<Arc<EachRecord>>,
     pub is_signed: bool,
+    /// Whether the newest version keeps its records in the usage archive.
+    pub(crate) is_archived: bool,
     /// Ordinal of the first cycle whose catalogue version has it.
     pub since: u32,
     /// The smallest of all versions.

@@ -18,6 +18,7 @@ pub(super) mod proceeds;
 pub mod producers;
 mod read_ahead;
 pub(super) mod record;
+mod recorder;
 mod restating;
 pub mod sealing;
 pub(super) mod seller_limits;

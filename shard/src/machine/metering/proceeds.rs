@@ -37,7 +37,7 @@ pub(in crate::machine) fn count_proceeds(
             amount: None,
             corrected: &[],
         };
-        count(live, &record, &window, catalogues).map(drop)
+        count(live, &record, &window, catalogues, None).map(drop)
     };
     add(&proceeds, amount)?;
     add(&commission, amount).inspect_err(|_| add(&proceeds, -amount).expect("the counter had this value just now"))

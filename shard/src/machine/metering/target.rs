@@ -281,6 +281,7 @@ fn meter_number(
         spreads: meter.spreads,
         each_record: meter.each_record.clone(),
         is_signed: meter.is_signed,
+        is_archived: meter.is_archived,
         since,
         ceiling: ceilings.min().unwrap_or(meter.ceiling),
     };

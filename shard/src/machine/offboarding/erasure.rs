@@ -1,5 +1,7 @@
 //! Erases the personal data of a customer that has ended, once nothing is left to bill, collect or refund.
 
+use std::sync::Arc;
+
 use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
 use crate::books::action::{BooksCommand, PayerAction, SlotAction};
@@ -29,6 +31,7 @@ impl State {
         for action in removals {
             self.change_books(&BooksCommand { slot, cluster: 0, action }, generation, effects)?;
         }
+        Arc::make_mut(&mut self.outbox).erase(&root);
         let is_changed = self.erase_profile(slot, number) | self.mark_erased(slot, number);
         Ok(if is_changed || count > 0 { Done::Count(count) } else { Done::Unchanged })
     }

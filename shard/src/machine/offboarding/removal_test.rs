@@ -8,8 +8,11 @@ use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::books::cash::instrument::Means;
 use crate::books::notify::watch::WatchRule;
 use crate::machine::command::{Command, Done, Enrolment};
+use crate::machine::records::ArchiveCommand;
+use crate::machine::records::outbox_test::{publish, read};
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{account, cycle, enrolment, home, time};
+use crate::machine::tests::test_shard::{account, cycle, enrolment, home, rows, time, words, write};
+use crate::usage::segment_writer::{HeadMode, Writer};
 
 fn change_books(store: &mut TestBillStore, action: SlotAction) {
     store.shard.ok(Command::Books(Box::new(BooksCommand { slot: home("acme"), cluster: 1, action })));
@@ -130,6 +133,28 @@ fn an_erasure_waits_until_everything_is_billed_and_settled() {
     assert_eq!(kept, [false, false, false, true]);
     open_balance(store, "-50");
     assert_eq!(act(store, Erase), Err(Reason::InUse), "credit balance");
+}
+
+#[test]
+fn an_erasure_is_noted_for_the_archive_and_later_records_lose_their_properties() {
+    let store = &mut customer(false, "", "");
+    store.shard.ok(Command::Archive(ArchiveCommand::Configure { version: 1, is_recording: true }));
+    end_on(store, "2024-09-11").unwrap();
+    run_until(store, "2024-09-11");
+    act(store, Erase).unwrap();
+    store.restart();
+    assert_eq!(Vec::from_iter(&store.shard.state.outbox().erasures), [&account("acme")]);
+
+    let mut writer = Writer::new();
+    write(&mut writer, "acme", "late", HeadMode::ById, &rows("a", 1, &[5]));
+    writer.set_properties(br#"{"user":"ann"}"#);
+    assert_eq!(words(&store.shard.push(writer), 0, 1), "1 late");
+    let blocks = publish(&mut store.shard);
+    assert_eq!(Vec::from_iter(read(&blocks).records.iter().map(|record| record.properties.len())), [0]);
+
+    assert!(!store.shard.state.outbox().is_empty());
+    store.shard.ok(Command::Archive(ArchiveCommand::Erased { customers: vec![account("acme")] }));
+    assert!(store.shard.state.outbox().is_empty());
 }
 
 #[test]

@@ -1,0 +1,89 @@
+//! Turns the counted records of a segment into rows of the usage archive.
+
+use super::counting::Addition;
+use super::record::{Record, RecordName};
+use crate::base::time::{CycleId, Timestamp};
+use crate::machine::command::Effect;
+use crate::machine::records::Outbox;
+use crate::machine::state::SlotData;
+use crate::usage::archive_rows::{ArchiveRecord, ArchiveRow};
+use crate::usage::segment::{Properties, Segment, signed};
+
+/// Exists while the shard keeps records.
+pub(super) struct Recorder<'a> {
+    outbox: &'a mut Outbox,
+    effects: &'a mut Vec<Effect>,
+    /// The additions of the record that is being counted.
+    pub additions: Vec<Addition>,
+    /// The properties of the segment's records from position `next` on.
+    properties: Option<Properties<'a>>,
+    next: usize,
+}
+
+impl<'a> Recorder<'a> {
+    pub fn new(outbox: &'a mut Outbox, effects: &'a mut Vec<Effect>, segment: &Segment<'a>) -> Recorder<'a> {
+        Recorder { outbox, effects, additions: Vec::new(), properties: segment.properties.clone(), next: 0 }
+    }
+
+    /// Appends a row for each of `additions`. Records must come in the order of their segment.
+    pub fn keep(
+        &mut self,
+        data: &mut SlotData,
+        (segment, at): (&Segment<'_>, usize),
+        record: &Record<'_>,
+        now: Timestamp,
+    ) {
+        let properties = self.properties.as_mut().and_then(|rest| rest.nth(at - self.next)).unwrap_or_default();
+        self.next = at + 1;
+        let Some(first) = self.additions.first() else { return };
+        let series = &data.series.rows[first.series as usize];
+        let (member, metric) =
+            (&data.series.members[series.member as usize], &data.series.metrics[series.metric as usize]);
+        let (dimensions, meter) = (&metric.dimensions, &data.meters[usize::from(metric.meter)]);
+        let customer_of = |addition: &Addition| data.series.meta_of(addition.series).root() as u32;
+
+        // An erased customer has had its final bill, so all its usage is late.
+        let is_erased = |addition: &Addition| addition.late && data.is_erased(customer_of(addition));
+        let properties = if self.additions.iter().any(is_erased) { &[] } else { properties };
+
+        // A restated total arrives here as its difference, so the values come from the segment.
+        let is_restated = segment.totals_as_of.is_some();
+        let (id, sequence) = match record.name {
+            RecordName::Id(id) => (id, None),
+            RecordName::Number(_, number) => (&[][..], Some(number)),
+        };
+        let kept = ArchiveRecord {
+            slot: data.slot,
+            received: now,
+            producer: segment.producer,
+            id,
+            sequence,
+            account: member.account.as_str(),
+            service: &dimensions.service,
+            usage_type: &dimensions.usage_type,
+            operation: &dimensions.operation,
+            region: &dimensions.region,
+            attributes: dimensions.attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            meter: meter.id.as_str(),
+            scale: meter.scale,
+            quantity: signed(segment.quantity.get(at)),
+            start: record.start,
+            end: record.end,
+            amount: segment.amount.get(at).checked_sub(1).map(signed),
+            corrects: if is_restated { &[] } else { record.corrected },
+            properties,
+            is_restated,
+        };
+        let rows = self.additions.iter().enumerate().map(|(offset, addition)| ArchiveRow {
+            record: 0,
+            customer: data.roots[customer_of(addition)].name().as_str(),
+            position: data.archive_rows + offset as u64,
+            cycle: CycleId::from_ordinal(addition.cycle).expect("usage is counted only in supported cycles"),
+            late: addition.late,
+            counted: addition.quantity,
+        });
+        self.outbox.append(&kept, rows, self.effects);
+        data.archive_rows += self.additions.len() as u64;
+        self.additions.clear();
+    }
+}

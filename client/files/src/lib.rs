@@ -1,5 +1,7 @@
 //! Reads and checks Reckoner's files: YAML documents, usage tables, price lists, exported bills and backups.
 
+#[doc(hidden)]
+pub mod archive;
 pub mod backup;
 pub mod bundle;
 pub mod clauses;

@@ -51,16 +51,21 @@ impl Location {
     /// # Errors
     /// The text is neither. The message does not repeat it, since it may contain a password.
     pub fn parse(text: &str) -> Result<Location, Error> {
+        Location::parse_for(text, ("backup", "backups"))
+    }
+
+    /// `kind` and `contents` name the location and its files in messages.
+    pub(crate) fn parse_for(text: &str, (kind, contents): (&str, &str)) -> Result<Location, Error> {
         match text.trim().split_once("://") {
             None if text.trim().is_empty() => {
-                Err(Error::invalid("the backup location is empty; name a folder or bucket"))
+                Err(Error::invalid(format!("the {kind} location is empty; name a folder or bucket")))
             }
             None if text.to_ascii_lowercase().starts_with("s3:") => Err(invalid_bucket("lacks `//`")),
             None => Ok(Location::Folder(text.into())),
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => Bucket::parse(rest).map(Location::Bucket),
             Some((scheme, _)) => Err(Error::invalid(format!(
-                "backups cannot be stored at a {scheme:.10}:// address; use the path of a folder, or s3://bucket/prefix \
-                 with `?endpoint=URL` for a store other than Amazon S3"
+                "{contents} cannot be stored at a {scheme:.10}:// address; use the path of a folder, or \
+                 s3://bucket/prefix with `?endpoint=URL` for a store other than Amazon S3"
             ))),
         }
     }
@@ -81,16 +86,41 @@ impl Location {
     }
 
     pub(super) fn connect(&self) -> Result<Arc<dyn ObjectStore>, Error> {
-        let unusable = |error| Error::invalid(format!("cannot use {self} for backups: {error}"));
+        self.connect_for("backups", false)
+    }
+
+    /// `contents` names the location's files in messages.
+    pub(crate) fn connect_for(
+        &self,
+        contents: &str,
+        removes_empty_folders: bool,
+    ) -> Result<Arc<dyn ObjectStore>, Error> {
+        let unusable = |error| Error::invalid(format!("cannot use {self} for {contents}: {error}"));
         match self {
             Location::Folder(path) => {
-                Ok(Arc::new(LocalFileSystem::new_with_prefix(path).map_err(unusable)?.with_fsync(true)))
+                let store = LocalFileSystem::new_with_prefix(path).map_err(unusable)?;
+                Ok(Arc::new(store.with_fsync(true).with_automatic_cleanup(removes_empty_folders)))
             }
             Location::Bucket(bucket) => {
                 let store = bucket.builder()?.build().map_err(unusable)?;
                 Ok(Arc::new(PrefixStore::new(store, bucket.prefix.clone())))
             }
         }
+    }
+
+    /// Says why a request to the store failed, and what to check.
+    pub(crate) fn describe_failure(&self, error: &object_store::Error) -> String {
+        let chain = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let cause = chain.last().map(ToString::to_string).unwrap_or_default();
+        // S3 explains itself in XML.
+        let element = |tag: &str| Some(cause.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
+        let cause =
+            element("Code").zip(element("Message")).map_or(cause.clone(), |(code, text)| format!("{code}: {text}"));
+        let next = match self {
+            Location::Folder(_) => "check the folder's permissions and free space",
+            Location::Bucket(_) => "check the bucket, its region and endpoint, and the credentials",
+        };
+        format!("cannot access {self} ({cause:.300}); {next}")
     }
 }
 

@@ -153,16 +153,6 @@ impl Repository {
 
     /// The library has already retried, so the error is final.
     fn failed(&self, error: &object_store::Error) -> Error {
-        let chain = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-        let cause = chain.last().map(ToString::to_string).unwrap_or_default();
-        // S3 explains itself in XML.
-        let element = |tag: &str| Some(cause.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
-        let cause =
-            element("Code").zip(element("Message")).map_or(cause.clone(), |(code, text)| format!("{code}: {text}"));
-        let next = match self.location {
-            Location::Folder(_) => "check the folder's permissions and free space",
-            Location::Bucket(_) => "check the bucket, its region and endpoint, and the credentials",
-        };
-        Error::invalid(format!("cannot access {} ({cause:.300}); {next}", self.location))
+        Error::invalid(self.location.describe_failure(error))
     }
 }

@@ -342,6 +342,7 @@ impl Machine {
         };
         let bills = FaultyBills { disk: self.bills.clone(), room: room.clone(), life: life.clone(), bug };
         let environment = Environment {
+            archive_connector: None,
             test_clock: None,
             journal: Arc::new(FaultyJournal::open(disk, fatal, life.clone(), bug)),
             snapshots: Arc::new(FaultySnapshots::open(disk, life.clone(), of_snapshots)),

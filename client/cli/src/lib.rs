@@ -180,6 +180,9 @@ pub enum Command {
     /// Send usage records, and show usage counters and costs
     #[command(subcommand)]
     Usage(usage::UsageCommand),
+    /// Keep every counted usage record as a row of a Parquet file, in a folder or an S3 bucket
+    #[command(subcommand)]
+    Archive(admin::archive::ArchiveCommand),
     /// Close billing cycles
     #[command(subcommand, alias = "cycle")]
     Cycles(close::CyclesCommand),
@@ -319,6 +322,7 @@ async fn dispatch(command: Command, globals: &Globals) -> Exit {
         Command::Diff(files) => diff::run(&files, globals, &out).await,
         Command::Schema(arguments) => schema::run(&arguments, &out),
         Command::Usage(command) => usage::run(command, globals, &out).await,
+        Command::Archive(command) => admin::archive::run(command, globals, &out).await,
         Command::Numbers(command) => numbers::run(command, globals, &out).await,
         Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,

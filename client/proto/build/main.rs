@@ -6,7 +6,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 31] = [
+const FILES: [&str; 32] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -37,12 +37,20 @@ const FILES: [&str; 31] = [
     "plans.proto",
     "test_clock.proto",
     "backups.proto",
+    "archive.proto",
     "accounting.proto",
 ];
 
 /// Files whose messages no release has, so they can be non-exhaustive.
-const UNRELEASED: [&str; 6] =
-    ["authorizations.proto", "backups.proto", "costs.proto", "plans.proto", "self_service.proto", "test_clock.proto"];
+const UNRELEASED: [&str; 7] = [
+    "archive.proto",
+    "authorizations.proto",
+    "backups.proto",
+    "costs.proto",
+    "plans.proto",
+    "self_service.proto",
+    "test_clock.proto",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     FILES.iter().for_each(|file| println!("cargo:rerun-if-changed={file}"));

@@ -4,6 +4,7 @@
 mod access;
 mod accounting;
 mod amendments;
+mod archive;
 mod ask;
 mod authorizations;
 mod backups;

@@ -202,6 +202,7 @@ impl Node {
         task::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
         crate::drive::admin::backup_schedule::start(&context).map_err(StartError::Actors)?;
         task::spawn(audit_archive::run(Arc::downgrade(&context)));
+        crate::drive::archive::publisher::start(&context);
         if is_in_doubt {
             task::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
         }
@@ -485,6 +486,7 @@ fn share(
         mailer: Mailer::of(&config).map_err(StartError::Setting)?,
         webhooks: Outbound::public(config.networks_of_webhooks().map_err(StartError::Setting)?),
         backups: crate::store::backups::Backups::of(&config).map_err(StartError::Setting)?,
+        usage_archive: crate::store::usage_archive::UsageArchive::new(environment.archive_connector),
         books_wake: Arc::default(),
         node: identity.node_id,
         cluster: identity.cluster_id()?,

@@ -406,6 +406,7 @@ async fn a_refused_flush_stops_the_node() {
     let address = listener.address.to_string();
     let environment = Environment {
         test_clock: None,
+        archive_connector: None,
         journal: Arc::new(disk.journal(Arc::new(move |reason: &str| raised.raise(reason)))),
         snapshots: Arc::new(disk.snapshots()),
         room: Room::new(Arc::new(disk.clone()), 0),

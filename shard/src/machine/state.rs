@@ -192,7 +192,8 @@ impl SlotData {
     }
 
     /// Whether a customer's personal data has been erased.
-    pub(super) fn is_erased(&self, number: u32) -> bool {
+    #[doc(hidden)]
+    pub fn is_erased(&self, number: u32) -> bool {
         self.customer_profiles.get(number).is_erased
     }
 

@@ -138,8 +138,8 @@ pub fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
     for (cycle, lost) in &manifest.lost {
         let count = lost.len();
         out.say(&format!(
-            "this backup is missing {count} bills, archives or files of record ids from {cycle} because every node has \
-             lost them; keep an older backup that contains them"
+            "this backup is missing {count} bills, archives or files of record ids or unpublished records from {cycle} \
+             because every node has lost them; keep an older backup that contains them"
         ));
     }
     if manifest.lost.is_empty() { Exit::Ok } else { Exit::Degraded }

@@ -1,6 +1,7 @@
 //! Commands for operators: access, backup, nodes and shards.
 
 pub mod access;
+pub(crate) mod archive;
 mod audit_export;
 mod audit_verify;
 pub mod backup;

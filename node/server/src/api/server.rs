@@ -183,6 +183,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::plans::service(super::customers::plans::PlansService(context.clone())),
         rpc::test_clock::service(super::admin::test_clock::TestClockService(context.clone())),
         rpc::backups::service(super::admin::backup_control::BackupsService(context.clone())),
+        rpc::usage_archive::service(super::admin::archive_control::UsageArchiveService(context.clone())),
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),
     ];

@@ -13,4 +13,6 @@ pub enum InjectedBug {
     RoundsOverlap,
     /// Rounds overlap, and the authorization number is not checked.
     NumberIgnored,
+    /// A file counts as published although the usage archive reported an error.
+    ArchiveErrorsIgnored,
 }

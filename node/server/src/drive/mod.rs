@@ -2,6 +2,7 @@
 
 // One folder for each subject. Public modules keep the paths they were released with.
 pub(crate) mod admin;
+pub(crate) mod archive;
 pub(crate) mod invoicing;
 pub(crate) mod moves;
 pub(crate) mod receivables;

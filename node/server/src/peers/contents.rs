@@ -205,7 +205,7 @@ fn kind_of(id: &ContentId) -> &'static str {
     if id.slot == AUDIT_SLOT {
         "page of the audit log"
     } else if id.is_id_run() {
-        "file of record ids"
+        "file of record ids or of unpublished records"
     } else {
         "bill or archive"
     }

@@ -40,6 +40,7 @@ use crate::store::headrooms::Headrooms;
 use crate::store::parsed_cache::ParsedCache;
 use crate::store::probe::Probes;
 use crate::store::run_index::RunIndexes;
+use crate::store::usage_archive::UsageArchive;
 use crate::store::write_behind::WriteBehind;
 use crate::tables::group::Meta;
 use crate::tables::waits::{Turns, Waits};
@@ -121,6 +122,7 @@ pub struct Resources {
     /// Jobs that wait for their turn between slot moves.
     pub turns: Turns,
     pub(crate) backups: Backups,
+    pub(crate) usage_archive: UsageArchive,
     /// Who charges cards, if anybody does.
     pub provider: Option<Arc<dyn Provider>>,
     /// Sends emails to customers, if the settings name an SMTP server.

@@ -28,7 +28,7 @@ use reckoner_shard::machine::limits::Limit;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{PendingCatalogue, State};
 use reckoner_shard::machine::totals::Totals;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::bills_due::BillsWaiting;
@@ -145,6 +145,8 @@ pub struct Parts {
     pub(super) holds: Arc<Mutex<Arc<BTreeMap<Hash, PendingCatalogue>>>>,
     /// Whether the applied state has record ids on disk.
     pub(super) has_id_runs: Arc<AtomicBool>,
+    /// Each is sent the runs of record ids and the blocks of records that the state gains.
+    pub(super) id_run_watchers: Arc<Mutex<Vec<mpsc::UnboundedSender<ContentId>>>>,
     /// Cycles whose bills could not be made, with the reasons.
     pub(super) unbillable: Arc<Mutex<BTreeMap<(AccountId, CycleId), String>>>,
 }
@@ -405,7 +407,11 @@ impl ActorState {
                 self.parts.unbillable.lock().insert((root, cycle), reason);
             }
             Effect::ContentMade { slot, cycle, hash, bytes } => {
-                self.parts.resources.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
+                let id = ContentId { cycle, slot, hash };
+                self.parts.resources.bills.enqueue(id, bytes.into());
+                if id.is_id_run() {
+                    self.tell_watchers(id);
+                }
                 content_writer::write_soon(&self.parts.resources);
             }
             Effect::TopUpInvoiced => {
@@ -429,6 +435,10 @@ impl ActorState {
         }
     }
 
+    fn tell_watchers(&self, id: ContentId) {
+        self.parts.id_run_watchers.lock().retain(|watcher| watcher.send(id).is_ok());
+    }
+
     fn read(&mut self, slots: Option<&[Slot]>) -> Read {
         let view = match slots {
             Some(slots) => self.state.view_of_slots(slots),
@@ -447,6 +457,7 @@ impl ActorState {
         self.parts.completeness.replaced();
         self.note_halted();
         let view = self.state.view();
+        view.id_run_contents().for_each(|id| self.tell_watchers(id));
         let unbillable = view.unbillable().into_iter();
         *self.parts.unbillable.lock() = unbillable.map(|(root, cycle, reason)| ((root, cycle), reason)).collect();
 
@@ -505,6 +516,7 @@ pub async fn start(
         wake,
         begun: Arc::default(),
         has_id_runs: Arc::default(),
+        id_run_watchers: Arc::default(),
         epochs: Arc::default(),
         limits: Arc::default(),
         telling: Arc::new(std::array::from_fn(|_| tokio::sync::Mutex::default())),

@@ -19,12 +19,13 @@ use reckoner_shard::books::watch::WatchRule;
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
+use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::epochs::TOLD_FOR;
 use reckoner_shard::machine::limits::Limit;
 use reckoner_shard::machine::state::{PendingCatalogue, State};
 use reckoner_shard::machine::totals::Totals;
 use reckoner_shard::placement::slot_of;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::actor::{DueNow, DueQuestion, Message, Parts, Read, TURNS};
@@ -135,6 +136,14 @@ impl Shard {
     /// Whether this replica has been seen to have record ids on disk. It is a hint: applying a batch checks it.
     pub fn has_id_runs(&self) -> bool {
         self.parts.has_id_runs.load(Ordering::Relaxed)
+    }
+
+    /// Receives the runs of record ids and the blocks of records that this replica gains from now on.
+    pub(crate) fn watch_id_run_contents(&self) -> mpsc::UnboundedReceiver<ContentId> {
+        let ((sender, receiver), mut watchers) = (mpsc::unbounded_channel(), self.parts.id_run_watchers.lock());
+        watchers.retain(|watcher| !watcher.is_closed());
+        watchers.push(sender);
+        receiver
     }
 
     /// Cycles whose bills could not be made, with the reasons.

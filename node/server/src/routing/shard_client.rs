@@ -41,7 +41,7 @@ pub(super) const INSPECTED_MAX: usize = 1_000;
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Largest answer of another node about all hierarchies of a shard: about a hundred bytes each.
-const ANSWER_BYTES_MAX: usize = 1 << 30;
+pub(crate) const ANSWER_BYTES_MAX: usize = 1 << 30;
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,7 +187,7 @@ async fn execute_once(
 }
 
 /// The address of one of the nodes that have a replica of the shard.
-pub(super) fn holder(context: &Context, shard: ShardId, turn: usize) -> Option<String> {
+pub(crate) fn holder(context: &Context, shard: ShardId, turn: usize) -> Option<String> {
     let state = context.meta.state();
     let nodes = &state.replicas().iter().find(|row| row.shard == shard.0)?.nodes;
     state.address(*nodes.get(turn % nodes.len().max(1))?).map(str::to_owned)

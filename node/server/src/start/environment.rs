@@ -32,6 +32,7 @@ use crate::store::bills::{BillStore, DiskBills};
 use crate::store::blobs::{BlobStore, SledBlobs};
 use crate::store::database::DiskAccess;
 use crate::store::probe::{SmallRead, read_folder};
+use crate::store::usage_archive::ArchiveConnector;
 
 /// The folder of snapshots, which also says which groups were here.
 const SNAPSHOTS: &str = "snapshots";
@@ -60,6 +61,9 @@ pub struct Environment {
     pub trusts_own_clock: bool,
     #[doc(hidden)]
     pub injected_bug: Option<InjectedBug>,
+    /// Replaces the folders and buckets of the usage archive.
+    #[doc(hidden)]
+    pub archive_connector: Option<ArchiveConnector>,
     /// The newest version of the shards' machine that is supported; another than this code's only where a test
     /// pretends.
     pub machine: u32,
@@ -139,6 +143,7 @@ impl Environment {
             test_clock: None,
             trusts_own_clock: false,
             injected_bug: None,
+            archive_connector: None,
             machine: MACHINE_VERSION,
             may_be_old: data.may_be_old(),
             others,

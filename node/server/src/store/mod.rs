@@ -13,4 +13,5 @@ pub(crate) mod parsed_cache;
 pub mod probe;
 pub mod run_index;
 pub mod timed_journal;
+pub mod usage_archive;
 pub mod write_behind;

@@ -8,6 +8,7 @@ use reckoner_shard::machine::numbering::register::Reservations;
 use super::access_rows::{AccessChange, AccessTables};
 pub use super::job_rows::{DocumentRow, JobRow, StepKind, StepRow, StepState, WAVE_MAX};
 use super::numbering::ResumeNumbering;
+use super::usage_archive::{ArchiveSetting, ReplaceArchiveSetting};
 
 /// What is desired of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -210,6 +211,8 @@ pub struct Tables {
     /// Versions that no shard activated. Their documents are kept, because a shard's log can name them.
     #[prost(message, repeated, tag = "20")]
     pub withdrawn: Vec<CatalogueRow>,
+    #[prost(message, optional, tag = "21")]
+    pub usage_archive: Option<ArchiveSetting>,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -370,6 +373,9 @@ pub struct MoveFinished {
 pub struct Retire {
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// With a usage archive: the id of the latest move when the shard's outbox was found empty.
+    #[prost(uint64, optional, tag = "2")]
+    pub empty_after_move: Option<u64>,
 }
 
 /// Opens a job with all its steps.
@@ -469,6 +475,9 @@ pub enum Command {
     /// From machine version 3 on.
     #[prost(message, tag = "24")]
     SetTopology(SetTopology),
+    /// From storage format 3 on.
+    #[prost(message, tag = "25")]
+    ReplaceArchiveSetting(Box<ReplaceArchiveSetting>),
 }
 
 /// One entry of the meta group's log.
@@ -476,7 +485,7 @@ pub enum Command {
 pub struct Entry {
     #[prost(
         oneof = "Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub command: Option<Command>,
 }

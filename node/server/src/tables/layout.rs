@@ -226,6 +226,12 @@ impl MetaState {
         if !self.is_idle(retire.shard) || !self.has_shard(retire.shard) {
             return Ok(unchanged());
         }
+        // A later move may have left rows in the outbox. An inherited archive is copied by what each shard published.
+        if let Some(archive) = self.usage_archive()
+            && (retire.empty_after_move != Some(self.tables.last_move) || archive.cluster != self.tables.cluster)
+        {
+            return Ok(unchanged());
+        }
         self.tables.last_shard = self.last_shard();
         self.tables.replicas.retain(|row| row.shard != retire.shard);
         self.tables.epoch += 1;

@@ -47,7 +47,7 @@ fn follow(state: &mut MetaState) -> usize {
     let mut moved = 0;
     loop {
         for shard in next_retired(state) {
-            apply(state, Command::Retire(Retire { shard }));
+            apply(state, Command::Retire(Retire { shard, empty_after_move: None }));
         }
         let next = next_moves(state);
         if next.is_empty() {

@@ -16,4 +16,5 @@ pub mod state;
 pub(crate) mod stored_replies;
 pub mod survival;
 pub(crate) mod topology;
+pub mod usage_archive;
 pub mod waits;

@@ -15,6 +15,7 @@ use super::command::{
 };
 use super::commerce::CommerceState;
 use super::numbering::NumberingState;
+use super::usage_archive::ArchiveSetting;
 
 /// Number of slots; fixed for good.
 pub const SLOTS: u32 = 4096;
@@ -96,6 +97,10 @@ impl MetaState {
             Command::Seen(seen) => self.see(seen),
             Command::ReserveNumbers(requests) => self.reserve_numbers(requests),
             Command::ResumeNumbering(resume) => self.resume_numbering(&resume),
+            Command::ReplaceArchiveSetting(change) => {
+                let applied = change.apply(&mut self.tables.usage_archive);
+                applied.map(|is_changed| Outcome { unchanged: !is_changed, ..Outcome::default() })
+            }
             Command::Commerce(change) => {
                 let change = serde_json::from_slice(&change)
                     .map_err(|error| format!("a metadata log entry cannot be read: {error}"))?;
@@ -154,7 +159,10 @@ impl MetaState {
 
     /// blake3 of all that concerns several shards at once: slots, catalogues and jobs, and not where replicas are.
     pub fn mark(&self) -> [u8; 32] {
-        let tables = Tables { nodes: Vec::new(), replicas: Vec::new(), epoch: 0, last_node: 0, ..self.with_jobs() };
+        // With a usage archive, a backup has the shards without slots too, so their removal must show.
+        let shards = self.tables.replicas.iter().filter(|_| self.tables.usage_archive.is_some());
+        let replicas = shards.map(|row| ReplicasRow { shard: row.shard, ..ReplicasRow::default() }).collect();
+        let tables = Tables { nodes: Vec::new(), replicas, epoch: 0, last_node: 0, ..self.with_jobs() };
         *blake3::hash(&tables.encode_to_vec()).as_bytes()
     }
 
@@ -166,6 +174,11 @@ impl MetaState {
     /// Endpoints, bank files and the like.
     pub fn commerce(&self) -> &CommerceState {
         &self.commerce
+    }
+
+    /// `None` unless the cluster has ever had a usage archive.
+    pub fn usage_archive(&self) -> Option<&ArchiveSetting> {
+        self.tables.usage_archive.as_ref()
     }
 
     pub fn ranges(&self) -> &[RangeRow] {

@@ -14,6 +14,7 @@ use super::command::{CatalogueRow, FormerRow, NodeRow, NodeState, Outcome, Range
 use super::commerce::CommerceState;
 use super::numbering::NumberingState;
 use super::state::{MetaState, unchanged};
+use super::usage_archive::ArchiveSetting;
 
 /// What became of an older identity of this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +61,7 @@ impl MetaState {
             last_move: backup.last_move,
             last_shard: backup.last_shard,
             former: vec![FormerRow { cluster: id(from), is_restored: true }],
+            usage_archive: ArchiveSetting::decode(&backup.usage_archive[..]).ok().filter(|setting| setting.version > 0),
             ..Tables::default()
         };
 

@@ -1,5 +1,6 @@
-//! Finds the payments, emails, webhooks and unnumbered bills that wait in the shards that this node leads. The work is
-//! bounded for each slot, and no view is taken, so it neither grows with the customers nor slows ingestion.
+//! Finds the payments, emails, webhooks, unnumbered bills and archive rows that wait in the shards that this node
+//! leads. The work is bounded for each slot, and no view is taken, so it neither grows with the customers nor slows
+//! ingestion.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use reckoner_shard::books::payer::Queue;
 use reckoner_shard::books::payment::{Payment, PaymentState, Route};
 use reckoner_shard::books::slot_books::SlotBooks;
 
+use super::archive_status;
 use crate::base::error::ApiError;
 use crate::base::internal::{Backlog, BacklogKind};
 use crate::base::workers;
@@ -118,6 +120,8 @@ pub(super) async fn of_node(context: &Context) -> Result<Vec<Backlog>, ApiError>
             backlogs.add(backlog(BacklogKind::BillsUnnumbered, bills.tasks as u64, since, &bills.reason));
         }
     }
+
+    archive_status::backlogs(context).await.for_each(|backlog| backlogs.add(backlog));
 
     let scan = move || {
         for books in &slots {

@@ -58,6 +58,7 @@ pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupRep
         busy: work_in_progress(&state).or(planned).unwrap_or_default(),
         numbering: state.numbering().encode().into(),
         commerce: state.commerce().encode().into(),
+        usage_archive: state.usage_archive().map(|setting| setting.encode_to_vec()).unwrap_or_default().into(),
         access: state.access().tables(0).encode_to_vec().into(),
         contents: state.access().contents().iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect(),
         ..layout(context, &state)?
@@ -69,8 +70,11 @@ pub(super) fn layout(context: &Context, state: &MetaState) -> Result<BackupReply
     let Some(cluster) = state.cluster() else {
         return Err(ApiError::unavailable("the cluster is still being initialised; try again"));
     };
-    // A shard without slots has no data, and may be created or retired at any moment.
-    let shards = BTreeSet::from_iter(state.ranges().iter().map(|row| row.shard));
+    // A shard without slots has no data but its outbox, and may be created or retired at any moment.
+    let mut shards = BTreeSet::from_iter(state.ranges().iter().map(|row| row.shard));
+    if state.usage_archive().is_some() {
+        shards.extend(state.replicas().iter().map(|row| row.shard));
+    }
     let ranges = state.ranges().iter().map(|row| SlotRange { first: row.first, last: row.last, shard: row.shard });
     let catalogues = state.catalogues().iter().map(|row| BackupCatalogue {
         name: row.name.clone(),
@@ -116,13 +120,17 @@ pub async fn image(context: &Arc<Context>, request: ImageRequest) -> Result<Part
         let taken = async {
             shard_client::read_index(&context, &shard).await?;
             let of_group = |error| ApiError::of_group(error, shard.id().0, epoch);
+            let mut newer = shard.watch_id_run_contents();
             let view = shard.view(None).await.map_err(of_group)?.view;
             if view.identity.is_none() {
                 return Err(ApiError::unavailable("the cluster is still being initialised; try again"));
             }
-            let id_runs: Vec<ContentId> = view.id_run_contents().collect();
+            let mut id_runs: Vec<ContentId> = view.id_run_contents().collect();
             drop(view);
-            Ok::<_, ApiError>((shard.group().image().await.map_err(of_group)?, id_runs))
+            let image = shard.group().image().await.map_err(of_group)?;
+            // A block of records can be sealed and published between any two views.
+            id_runs.extend(std::iter::from_fn(|| newer.try_recv().ok()));
+            Ok::<_, ApiError>((image, id_runs))
         };
         match taken.await {
             Ok((image, id_runs)) => send_image(&context, &shard, epoch, (image, &id_runs), &give).await,
@@ -188,7 +196,8 @@ fn gather(mut pages: Box<dyn PageSource>) -> std::io::Result<(Vec<u8>, Box<dyn P
 }
 
 /// Sends the ids of all that the image names. The shard still names it all, except for runs of record ids that have
-/// expired since; those are among `id_runs`, from before the image was taken. False where the call ended.
+/// expired since and blocks of records that were published since; those are among `id_runs`. False where the call
+/// ended.
 async fn send_named(
     context: &Arc<Context>,
     shard: &Shard,

@@ -55,7 +55,7 @@ impl Backups for BackupsService {
 }
 
 /// Redirects the caller to the leader of the metadata group.
-fn check_leader(context: &Context) -> Result<(), ApiError> {
+pub(super) fn check_leader(context: &Context) -> Result<(), ApiError> {
     if context.meta.leads() {
         return Ok(());
     }

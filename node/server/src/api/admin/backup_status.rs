@@ -60,6 +60,10 @@ pub(super) fn restore_status(context: &Context) -> Option<RestoreStatus> {
              they will be issued again under new numbers"
         ));
     }
+    if let Some(archive) = state.usage_archive().filter(|setting| !setting.belongs_to(context.cluster)) {
+        let old = &archive.location;
+        steps.push(format!("give the usage archive a new location with 'archive set NEW --copy-from {old}'"));
+    }
     steps.push(format!("repeat the sign-ups, changes, manual bills and bank statement imports since {since}"));
     steps.push(format!("resend all usage that was sent since {since}; duplicates are recognised"));
     steps.push("resume billing, payments, webhooks and email with 'payments reconcile --resume'".to_owned());

@@ -261,9 +261,10 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         // Findings about a shard's contents each get a sentence of their own.
         if *lost_id_runs > 0 {
             let text = format!(
-                "{lost_id_runs} files of record ids of shard {shard} are missing on node {node}, and no reachable node \
-                 has a copy; late or repeated records whose ids could be in them are rejected until the files expire. \
-                 Bills and counted usage do not depend on these files"
+                "{lost_id_runs} files of record ids or unpublished records of shard {shard} are missing on node \
+                 {node}, and no reachable node has a copy; late or repeated records whose ids could be in them are \
+                 rejected until the files expire, and a usage archive would lack the unpublished ones. Bills and \
+                 counted usage do not depend on these files"
             );
             findings.add_text(Severity::Warning, text);
         }

@@ -24,9 +24,10 @@ fn lost_record_ids_do_not_call_for_a_restore() {
             node.replicas[1] = Replica { shard: 1, missing_bills, lost_id_runs: 2, ..Replica::default() };
         }
     };
-    let ids = "2 files of record ids of shard 1 are missing on node 1, and no reachable node has a copy; late or \
-               repeated records whose ids could be in them are rejected until the files expire. Bills and counted \
-               usage do not depend on these files";
+    let ids = "2 files of record ids or unpublished records of shard 1 are missing on node 1, and no reachable node \
+               has a copy; late or repeated records whose ids could be in them are rejected until the files expire, \
+               and a usage archive would lack the unpublished ones. Bills and counted usage do not depend on these \
+               files";
     check(lose(2), &[(Warning, ids)]);
     let bills = "3 bills or archives of shard 1 are missing on node 1; no other node has a copy of the missing data, \
                  so restore a backup";

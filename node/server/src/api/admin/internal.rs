@@ -37,9 +37,13 @@ use crate::base::internal::{
 };
 use crate::base::internal::{BacklogsReply, BacklogsRequest, ForgetActivityReply, ForgetActivityRequest};
 use crate::base::internal::{
+    CheckArchiveReply, CheckArchiveRequest, OutboxReply, OutboxRequest, RequestErasureReply, RequestErasureRequest,
+};
+use crate::base::internal::{
     FindPayersReply, FindPayersRequest, LostBillsReply, LostBillsRequest, OpenJobReply, OpenJobRequest, RehearseReply,
     RehearseRequest, ShardFactsReply, ShardFactsRequest,
 };
+use crate::drive::archive::{location, outboxes};
 use crate::drive::moves::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
@@ -308,6 +312,26 @@ impl Internal for InternalService {
 
     async fn lost_bills(&self, request: Request<LostBillsRequest>) -> Result<Response<LostBillsReply>, Status> {
         Ok(Response::new(lost_bills::here(&self.0, request.into_inner()).await?))
+    }
+
+    async fn outbox(&self, request: Request<OutboxRequest>) -> Result<Response<OutboxReply>, Status> {
+        Ok(Response::new(outboxes::answer(&self.0, request.into_inner()).await?))
+    }
+
+    async fn check_archive(
+        &self,
+        request: Request<CheckArchiveRequest>,
+    ) -> Result<Response<CheckArchiveReply>, Status> {
+        let problem = location::check_candidate(&self.0, &request.get_ref().location).await.err().unwrap_or_default();
+        Ok(Response::new(CheckArchiveReply { problem }))
+    }
+
+    async fn request_erasure(
+        &self,
+        _: Request<RequestErasureRequest>,
+    ) -> Result<Response<RequestErasureReply>, Status> {
+        self.0.usage_archive.erasure_requests.notify_one();
+        Ok(Response::new(RequestErasureReply {}))
     }
 
     async fn roots(&self, request: Request<RootsRequest>) -> Result<Response<RootsPart>, Status> {

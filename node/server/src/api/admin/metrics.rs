@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
 use reckoner_raft::group::{Group, Role};
@@ -11,6 +12,7 @@ use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::machine::limits::Limit;
 use tokio::time::timeout;
 
+use super::archive_status;
 use super::backlog;
 use super::backup_status;
 use super::health;
@@ -36,6 +38,7 @@ pub(in crate::api) async fn page(context: &Arc<Context>, surveys: &Arc<Surveys>)
     if let Ok(Ok(waiting)) = waiting {
         backlogs(&mut page, &waiting, caller::now(context));
     }
+    usage_archive(&mut page, context);
     producers(&mut page, context);
     node(&mut page, context);
     cluster(&mut page, context);
@@ -179,7 +182,7 @@ fn cluster(page: &mut Page, context: &Context) {
 }
 
 /// The `queue` label of each backlog.
-const QUEUES: [(BacklogKind, &str); 9] = [
+const QUEUES: [(BacklogKind, &str); 10] = [
     (BacklogKind::PaymentsUnsent, "payments_unsent"),
     (BacklogKind::PaymentsUnknown, "payments_unknown"),
     (BacklogKind::MailUnsent, "mail_unsent"),
@@ -189,6 +192,7 @@ const QUEUES: [(BacklogKind, &str); 9] = [
     (BacklogKind::WebhooksDisabled, "webhooks_disabled"),
     (BacklogKind::WebhooksRejected, "webhooks_rejected"),
     (BacklogKind::BillsUnnumbered, "bills_unnumbered"),
+    (BacklogKind::ArchiveRows, "archive_rows"),
 ];
 
 fn backlogs(page: &mut Page, waiting: &[Backlog], now: Timestamp) {
@@ -205,6 +209,19 @@ fn backlogs(page: &mut Page, waiting: &[Backlog], now: Timestamp) {
             set(&backlog.endpoint, backlog.count, (now.0 - backlog.since_ns).max(0));
         }
     }
+}
+
+fn usage_archive(page: &mut Page, context: &Context) {
+    let state = context.meta.state();
+    let Some(setting) = state.usage_archive() else { return };
+    let is_failing = !setting.belongs_to(context.cluster) || !archive_status::failures(context).is_empty();
+    let mut set = |name, help, value| page.set(name, help, &[], value);
+    set("reckoner_archive_failing", "1 if this node cannot read or write the usage archive", number(is_failing));
+    set(
+        "reckoner_archive_lost_rows_total",
+        "Rows that the usage archive lacks, because every node had lost them before they were published",
+        context.usage_archive.lost_rows.load(Ordering::Relaxed) as f64,
+    );
 }
 
 fn producers(page: &mut Page, context: &Context) {

@@ -1,6 +1,8 @@
 //! Calls for operators and other nodes: access, backup, cluster membership, health and metrics.
 
 pub(super) mod access;
+pub(super) mod archive_control;
+mod archive_status;
 mod audit_log;
 mod backlog;
 pub mod backup;

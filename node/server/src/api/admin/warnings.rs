@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use reckoner_sdk::proto::{ForgetProducerReply, StatusWarning};
-use reckoner_shard::base::time::{MINUTE, SECOND, Timestamp};
+use reckoner_shard::base::time::{HOUR, MINUTE, SECOND, Timestamp};
 use tokio::time::timeout;
 
+use super::archive_status;
 use super::backlog::{self, Backlogs};
 use crate::api::invoicing::numbers;
 use crate::base::error::ApiError;
@@ -15,6 +16,7 @@ use crate::base::internal::rpc::internal;
 use crate::base::internal::{
     Backlog, BacklogKind, BacklogsReply, BacklogsRequest, ForgetActivityRequest, ProducerReport,
 };
+use crate::drive::archive::location;
 use crate::gate::caller;
 use crate::peers::calls::channel;
 use crate::peers::feed::names_type;
@@ -29,6 +31,9 @@ pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Work that is retried automatically is reported once it has waited this long.
 const STUCK_AFTER: i64 = 5 * MINUTE;
 
+/// Rows normally wait up to an hour for the usage archive.
+const ARCHIVE_STUCK_AFTER: i64 = 2 * HOUR;
+
 /// The silent producers that a warning names.
 const NAMES_MAX: usize = 5;
 
@@ -42,6 +47,7 @@ pub(super) fn of_cluster(context: &Context, reports: &NodeReports, unreachable: 
     let mut warnings = of_backlogs(reports, now);
     warnings.extend(of_provider_problems(state.commerce()));
     warnings.extend(numbers::is_blocking(context).then(|| of_numbering_pause(state.commerce())));
+    warnings.extend(of_archive(context, reports).into_iter().map(|message| warning("archive", message)));
     warnings.extend(of_silent_producers(reports, now));
     warnings.extend(super::nodes::zone_warnings(context, &state).into_iter().map(|message| warning("zones", message)));
     warnings.extend(of_missing_reports(reports, unreachable));
@@ -71,7 +77,8 @@ async fn report_of(context: &Context, node: &NodeRow) -> Option<BacklogsReply> {
 
 pub(super) async fn own_report(context: &Context) -> Result<BacklogsReply, ApiError> {
     let backlogs = backlog::of_node(context).await?;
-    Ok(BacklogsReply { backlogs, producers: context.counts.producers.reports(context.clock.now()) })
+    let producers = context.counts.producers.reports(context.clock.now());
+    Ok(BacklogsReply { backlogs, producers, archive_problems: archive_status::problems(context).await })
 }
 
 /// Makes every node forget the activity of the producers that match a name or a prefix with `*`.
@@ -154,6 +161,9 @@ fn of_backlog(backlog: &Backlog, now: Timestamp) -> Option<StatusWarning> {
         BacklogKind::BillsUnnumbered => {
             ("numbering", MINUTE, "closes and billing runs waiting for invoice numbers", "see 'numbers list'")
         }
+        BacklogKind::ArchiveRows => {
+            ("archive", ARCHIVE_STUCK_AFTER, "rows waiting on disk for the usage archive", "see 'archive show'")
+        }
     };
     let Backlog { endpoint, count, reason, .. } = backlog;
     let endpoint = if endpoint.is_empty() { String::new() } else { format!(" '{endpoint}'") };
@@ -161,6 +171,13 @@ fn of_backlog(backlog: &Backlog, now: Timestamp) -> Option<StatusWarning> {
     let (bound, since) = (if backlog.is_partial { "at least " } else { "" }, to_second(backlog.since_ns));
     let message = format!("{subject}{endpoint}: {bound}{count}, the oldest since {since}{reason}; {next}");
     ((now.0 - backlog.since_ns).max(0) >= patience).then(|| warning(kind, message))
+}
+
+pub(super) fn of_archive(context: &Context, reports: &NodeReports) -> Vec<String> {
+    let state = context.meta.state();
+    let inherited = state.usage_archive().filter(|setting| !setting.belongs_to(context.cluster));
+    let of_nodes = reports.values().flatten().flat_map(|report| report.archive_problems.iter().cloned());
+    inherited.map(location::inherited).into_iter().chain(of_nodes).collect()
 }
 
 fn of_provider_problems(commerce: &CommerceState) -> Option<StatusWarning> {
@@ -232,7 +249,7 @@ mod tests {
                 reason: reason.to_owned(),
                 is_partial: false,
             };
-            Some(BacklogsReply { backlogs: vec![backlog], producers: Vec::new() })
+            Some(BacklogsReply { backlogs: vec![backlog], ..BacklogsReply::default() })
         };
         let reports = NodeReports::from([(1, report(2, 3, "timed out")), (2, report(5, 1, "")), (3, None)]);
         assert!(of_backlogs(&reports, at(5)).is_empty());
@@ -247,7 +264,7 @@ mod tests {
     fn a_producer_that_has_moved_to_another_node_is_not_silent() {
         let report = |minute: i64, idle_max_ns: Option<i64>| {
             let producer = ProducerReport { name: "meter".to_owned(), last_ns: at(minute).0, idle_max_ns };
-            Some(BacklogsReply { backlogs: Vec::new(), producers: vec![producer] })
+            Some(BacklogsReply { producers: vec![producer], ..BacklogsReply::default() })
         };
         let reports = NodeReports::from([(1, report(10, Some(15 * MINUTE))), (2, report(60, None))]);
         assert_eq!(of_silent_producers(&reports, at(75)), None);

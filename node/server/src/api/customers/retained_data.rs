@@ -17,6 +17,10 @@ const APPEND_ONLY: [(&str, &str); 4] = [
     ("backups", "earlier backups keep all data; after a restore, repeat this request"),
 ];
 
+const USAGE_ARCHIVE: &str = "the usage archive keeps the records' ids, quantities and attribute values. Their \
+    properties are removed in the background, as 'archive show' reports, but remain in the Raft log, in backups, in \
+    earlier locations of the archive and in older bucket versions";
+
 /// A counted place is listed only if it holds something.
 pub fn list(context: &Context, view: &View, root: &AccountId) -> Vec<RetainedData> {
     let mut counted = Vec::new();
@@ -45,6 +49,7 @@ pub fn list(context: &Context, view: &View, root: &AccountId) -> Vec<RetainedDat
     let counted = counted.into_iter().filter(|(_, number, ..)| *number > 0);
     let counted =
         counted.map(|(place, number, noun, content)| (place, format!("{}, with {content}", count(number, noun))));
-    let all = counted.chain(APPEND_ONLY.map(|(place, detail)| (place, detail.to_owned())));
+    let archive = state.usage_archive().map(|_| ("archive", USAGE_ARCHIVE.to_owned()));
+    let all = counted.chain(archive).chain(APPEND_ONLY.map(|(place, detail)| (place, detail.to_owned())));
     all.map(|(place, detail)| RetainedData { place: place.to_owned(), detail }).collect()
 }

@@ -48,8 +48,8 @@ pub async fn keep_tidy(context: Weak<Context>) {
         }
         match sweep_id_runs(&context).await {
             Ok(0) => (),
-            Ok(gone) => tracing::info!(gone, "deleted expired files of record ids"),
-            Err(why) => tracing::warn!(why, "could not delete expired files of record ids"),
+            Ok(gone) => tracing::info!(gone, "deleted files of expired record ids or of published records"),
+            Err(why) => tracing::warn!(why, "could not delete files of expired record ids or of published records"),
         }
     }
 }

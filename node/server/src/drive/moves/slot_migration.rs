@@ -19,7 +19,9 @@ use tokio::time::Instant;
 
 use super::rebalancer;
 use crate::base::error::ApiError;
+use crate::base::internal::OutboxRequest;
 use crate::base::workers;
+use crate::drive::archive::outboxes;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::peers::clock_sync;
 use crate::replica::shard::Shard;
@@ -35,6 +37,9 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Slots that were not carried over by then stay, and are tried again: usage of them waits meanwhile.
 const CARRY_MAX: Duration = Duration::from_secs(10);
+
+/// Stands for the move in the step that removes a shard. Moves count from 1.
+const NO_MOVE: u64 = 0;
 
 pub struct SlotMigrator {
     context: Arc<Context>,
@@ -89,13 +94,38 @@ impl SlotMigrator {
         let turns = &self.context.turns;
         let next = if turns.is_awaited() || turns.is_paused() { Vec::new() } else { layout::next_moves(state) };
         let starts = next.into_iter().map(meta::Command::StartMove);
-        let retired = layout::next_retired(state).into_iter().map(|shard| meta::Command::Retire(Retire { shard }));
+        let mut idle = layout::next_retired(state);
+        if let Some(archive) = state.usage_archive() {
+            let may_remove = archive.belongs_to(self.context.cluster) && !turns.is_paused();
+            idle.drain(..).filter(|_| may_remove).for_each(|shard| self.retire_if_empty(shard, state));
+        }
+        let retired = idle.into_iter().map(|shard| meta::Command::Retire(Retire { shard, empty_after_move: None }));
         for command in starts.chain(retired) {
             if let Err(error) = self.context.meta.propose(command).await {
                 tracing::debug!(%error, "could not record the next step of the planned shard change; retrying");
                 return;
             }
         }
+    }
+
+    /// Removes a shard without slots once the usage archive has its rows and erasures. Its leader publishes them at
+    /// once, and `cluster status` reports a wait.
+    fn retire_if_empty(&self, shard: u32, state: &MetaState) {
+        let (step, (_, last_move, _)) = ((NO_MOVE, shard), state.last_ids());
+        if !self.running.lock().insert(step) {
+            return;
+        }
+        let (context, running) = (self.context.clone(), self.running.clone());
+        task::spawn(async move {
+            let outbox = outboxes::ask(&context, ShardId(shard), OutboxRequest::default()).await;
+            if outbox.is_ok_and(|outbox| outbox.is_empty) {
+                let retire = meta::Command::Retire(Retire { shard, empty_after_move: Some(last_move) });
+                if let Err(error) = context.meta.propose(retire).await {
+                    tracing::debug!(%error, shard, "could not remove the shard; retrying");
+                }
+            }
+            running.lock().remove(&step);
+        });
     }
 
     /// The shard where this node leads it, unless a step of the move is under way for it.
@@ -186,6 +216,10 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
         Reason::VersionConflict => ApiError::unavailable(refusal.detail),
         _ => ApiError::Refused(refusal),
     })?;
+    // `archive set` has configured the shards that existed then. This node knows the setting if the target is newer.
+    if let Some(archive) = context.meta.state().usage_archive() {
+        outboxes::configure(context, to, archive).await?;
+    }
     let view = shard.view(None).await.map_err(|error| ApiError::of_group(error, from.0, 0))?.view;
     let packed = workers::run(context.workers.as_ref(), move || view.pack_slots(slots)).await;
     let (chunks, manifest) = packed.map_err(|lost| ApiError::unavailable(lost.to_string()))??;

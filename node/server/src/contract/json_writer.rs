@@ -110,13 +110,29 @@ impl<'b> JsonWriter<'b> {
             Shape::Integer(..) => self.scalar(number as i64),
             Shape::Instant => self.scalar(Timestamp(number as i64).to_string()),
             Shape::Bytes => self.scalar(hex(bytes)),
-            Shape::Json => self.scalar(serde_json::from_slice::<serde_json::Value>(bytes).unwrap_or_default()),
+            Shape::Json => self.embedded(bytes),
             Shape::Word(kind) => {
                 self.scalar(fields::words(kind).into_iter().find(|word| word.1 == number as i32).map(|word| word.0))
             }
             Shape::Object(_) => self.object(field.members(), bytes),
             Shape::Position | Shape::Freshness => None,
         }
+    }
+
+    /// Copies JSON without its white space. Parsing it into a value would round long numbers.
+    fn embedded(&mut self, json: &[u8]) -> Option<()> {
+        if serde_json::from_slice::<&serde_json::value::RawValue>(json).is_err() {
+            return self.scalar(());
+        }
+        let (mut is_in_string, mut is_escaped) = (false, false);
+        for byte in json {
+            is_in_string ^= *byte == b'"' && !is_escaped;
+            is_escaped = *byte == b'\\' && !is_escaped;
+            if is_in_string || !byte.is_ascii_whitespace() {
+                self.text.push(*byte);
+            }
+        }
+        Some(())
     }
 
     fn scalar(&mut self, value: impl Serialize) -> Option<()> {

@@ -6,7 +6,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 32] = [
+const FILES: [&str; 33] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 32] = [
     "reports.proto",
     "bills.proto",
     "costs.proto",
+    "records.proto",
     "invoices.proto",
     "numbers.proto",
     "offboarding.proto",
@@ -42,12 +43,13 @@ const FILES: [&str; 32] = [
 ];
 
 /// Files whose messages no release has, so they can be non-exhaustive.
-const UNRELEASED: [&str; 7] = [
+const UNRELEASED: [&str; 8] = [
     "archive.proto",
     "authorizations.proto",
     "backups.proto",
     "costs.proto",
     "plans.proto",
+    "records.proto",
     "self_service.proto",
     "test_clock.proto",
 ];

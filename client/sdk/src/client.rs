@@ -20,6 +20,7 @@ mod offboarding;
 mod payments;
 mod profiles;
 mod receivables;
+mod records;
 mod reports;
 mod self_service;
 mod sellers;

@@ -76,7 +76,7 @@ const TABLE: [(&str, Confinement, &str); 67] = [
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit Access.ReadCustomerAudit"),
     ("RBAC", ByCustomer, "Payments.ListPayers Sellers.ListSales Invoices.List Costs.Query"),
-    ("RBA", ByCustomer, "Sellers.ListAgreements"),
+    ("RBA", ByCustomer, "Sellers.ListAgreements Records.List"),
     ("BC", ByCustomer, "Payments.Pay"),
     ("B", ByCustomer, "SelfService.CreateSession"),
     ("BC", ByCustomer, "SelfService.ListChoices SelfService.BuyCredits SelfService.PreviewPlan"),

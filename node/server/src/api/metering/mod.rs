@@ -4,6 +4,7 @@ pub(crate) mod authorizations;
 pub(super) mod costs;
 pub(super) mod counters;
 pub(super) mod dry_run;
+pub(super) mod records;
 mod refusals;
 pub mod usage;
 pub(super) mod usage_query;

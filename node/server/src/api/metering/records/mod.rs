@@ -1,0 +1,9 @@
+//! Looks up a customer's records in the usage archive, and traces a bill back to them.
+
+mod bill_rows;
+mod causes;
+mod fields;
+mod meters;
+mod page;
+pub(in crate::api) mod service;
+mod totals;

@@ -135,7 +135,7 @@ pub fn shell_word(text: impl std::fmt::Display) -> String {
 }
 
 /// A text without the control characters by which its author could steer a terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 

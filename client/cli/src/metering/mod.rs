@@ -9,6 +9,7 @@ pub(super) mod problems;
 pub mod push;
 pub mod push_arguments;
 mod push_report;
+pub mod records;
 mod restate;
 mod sending;
 mod survey;

@@ -12,6 +12,7 @@ use super::consume::arguments::ConsumeArguments;
 use super::costs::{self, CostsArguments};
 use super::push;
 use super::push_arguments::PushArguments;
+use super::records::{self, RecordsArguments};
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, shell_word};
@@ -31,6 +32,9 @@ pub enum UsageCommand {
     Consume(Box<ConsumeArguments>),
     /// Show what a customer's usage costs, by day and by dimensions such as a model or an API key
     Costs(CostsArguments),
+    /// List or group a customer's records from the usage archive, such as those behind a line of a bill. Exits with
+    /// code 2 if they do not add up to the bill or the counters
+    Records(Box<RecordsArguments>),
 }
 
 /// Arguments of `usage get`.
@@ -53,6 +57,7 @@ pub async fn run(command: UsageCommand, globals: &Globals, out: &Out) -> Result<
         UsageCommand::Push(arguments) => push::push(&arguments, globals, out).await,
         UsageCommand::Get(arguments) => get(&arguments, globals, out).await,
         UsageCommand::Costs(arguments) => costs::run(arguments, globals, out).await,
+        UsageCommand::Records(arguments) => records::run(*arguments, globals, out).await,
         #[cfg(feature = "kafka")]
         UsageCommand::Consume(arguments) => super::consume::command::run(*arguments, globals, out).await,
         #[cfg(not(feature = "kafka"))]

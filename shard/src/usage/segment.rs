@@ -33,6 +33,8 @@
 //! A generation of 0 says that only definitions are referenced. The number of the first record counts for the next
 //! segment's delta in all modes with numbers; before the first segment the last number is 0.
 
+use std::ops::Range;
+
 use crate::base::formats;
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::refusal::{Reason, Refusal};
@@ -284,6 +286,27 @@ pub struct Batch<'a> {
 impl<'a> Batch<'a> {
     /// Checks shape and limits of the whole batch. Refused MALFORMED or BATCH_TOO_LARGE; never panics.
     pub fn read(bytes: &'a [u8]) -> Result<Batch<'a>, Refusal> {
+        Batch::read_each(bytes, |_, _| ())
+    }
+
+    /// The same batch in format 1.
+    #[doc(hidden)]
+    pub fn without_properties(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
+        let (mut plain, mut copied) = (vec![FORMAT], 1);
+        Batch::read_each(bytes, |segment, span| {
+            let Some(properties) = &segment.properties else { return };
+            let properties_at = span.end - properties.bytes.len() - size_of_val(properties.lengths);
+            plain.extend_from_slice(&bytes[copied..span.start]);
+            plain.push(bytes[span.start] & !PROPERTIES_FLAG);
+            plain.extend_from_slice(&bytes[span.start + 1..properties_at]);
+            copied = span.end;
+        })?;
+        plain.extend_from_slice(&bytes[copied..]);
+        Ok(plain)
+    }
+
+    /// Also shows `visit` each segment, with its position in `bytes`.
+    fn read_each(bytes: &'a [u8], mut visit: impl FnMut(&Segment<'a>, Range<usize>)) -> Result<Batch<'a>, Refusal> {
         if bytes.len() > BATCH_BYTES_MAX {
             return Err(too_large("bytes", bytes.len(), BATCH_BYTES_MAX));
         }
@@ -304,7 +327,9 @@ impl<'a> Batch<'a> {
         let mut before = Before::default();
         let mut definitions = 0;
         while !reader.rest.is_empty() {
+            let start = bytes.len() - reader.rest.len();
             let segment = reader.segment(&strings, &mut before)?;
+            visit(&segment, start..bytes.len() - reader.rest.len());
             if segment.properties.is_some() && format < PROPERTIES_FORMAT {
                 return Err(malformed("a segment (group of records) has properties, which need batch format 2"));
             }

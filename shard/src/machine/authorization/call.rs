@@ -42,6 +42,8 @@ pub struct ExpectedRecord {
     pub end: Option<Timestamp>,
     /// At 12 decimals.
     pub amount: Option<i128>,
+    /// For the usage archive, if the call counts the record. Empty if there are none.
+    pub properties: String,
 }
 
 /// The reason for a denial.

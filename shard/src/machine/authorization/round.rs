@@ -350,6 +350,7 @@ fn batch_of(slot: Slot, records: &[&ExpectedRecord]) -> Vec<u8> {
             amount,
             corrects: &[],
         });
+        writer.set_properties(record.properties.as_bytes());
     }
     writer.finish()
 }

@@ -33,6 +33,7 @@ impl TestShard {
     /// A call of `acme` for a hold of a minute.
     pub(in crate::machine) fn call(&self, name: &str, number: u64, quantity: i128) -> AuthorizationCall {
         let record = ExpectedRecord {
+            properties: String::new(),
             producer: producer("gw"),
             id: format!("r-{number}"),
             account: account(name),

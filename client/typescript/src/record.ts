@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { entriesOf, exact, instant, quantityOf, spell, toJson, type Instant, type Quantity } from "./values.js";
+import { entriesOf, exact, instant, Property, quantityOf, spell, toJson, type Instant, type Quantity } from "./values.js";
 
 /** A larger event could hold up its whole batch. */
 const EVENT_BYTES_MAX = 64 << 10;
@@ -25,6 +25,8 @@ export interface RecordOptions {
   corrects?: string;
   /** The meter's attributes, such as `{ model: "large" }`. */
   attributes?: Record<string, string | number | bigint | boolean | null | undefined>;
+  /** Any JSON values for the usage archive, up to 4 KiB in all, such as `{ user: "ann" }`. */
+  properties?: Record<string, unknown>;
   /** Receives this record's rejection, instead of the client's callback. */
   onRefused?: OnRefused;
 }
@@ -92,7 +94,7 @@ function entryWith(
   quantity: string | Record<string, string> | undefined,
   options: RecordOptions,
 ): Entry & { id: string } {
-  const { id, time, operation, region, end, amount, corrects, attributes, onRefused, ...others } = options;
+  const { id, time, operation, region, end, amount, corrects, attributes, properties, onRefused, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown) throw new TypeError(`record has no option "${unknown}"; put the meter's attributes in \`attributes\``);
 
@@ -111,7 +113,11 @@ function entryWith(
     type: spell(meter),
     subject: spell(account),
     time: instant(time ?? new Date()),
-    data: { ...fields, ...Object.fromEntries(entriesOf(attributes ?? {}).map(attributeOf)) },
+    data: {
+      ...fields,
+      ...Object.fromEntries(entriesOf(properties ?? {}).map((member) => propertyOf(member, attributes))),
+      ...Object.fromEntries(entriesOf(attributes ?? {}).map(attributeOf)),
+    },
   };
   const line = toJson(event);
   const bytes = Buffer.byteLength(line);
@@ -129,4 +135,12 @@ function ifPresent<Value>(value: Value | null | undefined, write: (value: Value)
 function attributeOf([name, value]: [string, unknown]): [string, unknown] {
   if (FIELDS.includes(name)) throw new TypeError(`"${name}" is a field of the record; move it out of \`attributes\``);
   return [name, typeof value === "number" ? value : spell(value)];
+}
+
+/** The node reads properties beside the fields and the attributes. */
+function propertyOf([name, value]: [string, unknown], attributes: RecordOptions["attributes"]): [string, Property] {
+  if (FIELDS.includes(name) || entriesOf(attributes ?? {}).some(([other, text]) => other === name && text !== value)) {
+    throw new TypeError(`"${name}" is a field or an attribute of the record; rename it in \`properties\``);
+  }
+  return [name, new Property(value)];
 }

@@ -110,8 +110,24 @@ export function path(parts: TemplateStringsArray, ...ids: (string | number)[]): 
   return String.raw(parts, ...ids.map((id) => encodeURIComponent(spell(id))));
 }
 
-/** Like `JSON.stringify`, but it writes bigints and rejects fractional numbers. */
+/** A value that nothing is billed by, so it can contain fractional numbers and nulls. */
+export class Property {
+  constructor(readonly value: unknown) {}
+}
+
+/** Like `JSON.stringify`, but it writes bigints and rejects fractional numbers outside a `Property`. */
 export function toJson(value: unknown): string {
+  return value instanceof Property ? propertyJson(value.value) : exactJson(value);
+}
+
+function propertyJson(value: unknown): string {
+  // `JSON.stringify` cannot write a bigint, so its digits travel in a marked string.
+  const mark = `${Math.random()}:`;
+  const json = JSON.stringify(value, (_, inner: unknown) => (typeof inner === "bigint" ? `${mark}${inner}` : inner));
+  return json.replaceAll(new RegExp(`"${mark}(-?\\d+)"`, "g"), "$1");
+}
+
+function exactJson(value: unknown): string {
   if (typeof value === "number" || typeof value === "bigint") return exact(value);
   if (typeof value === "boolean" || value === null) return String(value);
   if (typeof value !== "object" || value instanceof Date) return JSON.stringify(spell(value));

@@ -21,7 +21,7 @@ from .customer import Customer, Day, Number, day_of, decimal_of, lines_of, profi
 from .customer import Estimate as Estimate
 from .errors import Refusal, Unavailable
 from .transport import Transport
-from .values import encode, instant, quantity_of, spell
+from .values import encode, instant, property_value, quantity_of, spell
 
 # Seconds that the buffer gets when its process ends.
 EXIT_PATIENCE = 10
@@ -87,8 +87,9 @@ class Reckoner:
         """Queue a usage record and return its id.
 
         `data` takes operation, region, end, amount, corrects and the meter's attributes. Pass an attribute as a keyword,
-        as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`. `meter` can also map several meters to
-        their quantities, as in `{"input": 900, "output": 200}`.
+        as in `model="large"`, or in a mapping, as in `attributes={"model": "large"}`. The usage archive keeps the mapping
+        `properties`, as in `properties={"user": "ann"}`. `meter` can also map several meters to their quantities, as in
+        `{"input": 900, "output": 200}`.
         """
         if not isinstance(meter, Mapping):
             return self._queue(self._event(meter, account, quantity, id, time, data), on_refused)
@@ -323,17 +324,27 @@ class Reckoner:
 
 
 def _event_data(meter: str, data: dict) -> dict:
-    """The `data` of an event. The node reads attributes beside the fields, and ignores a nested object."""
+    """The `data` of an event. The node reads attributes and properties beside the fields."""
+    properties = data.pop("properties") if isinstance(data.get("properties"), Mapping) else {}
     attributes = encode(dict(data.pop("attributes"))) if isinstance(data.get("attributes"), Mapping) else {}
     data = encode(data)
-    for name, value in attributes.items():
+    properties = {spell(name): property_value(value) for name, value in properties.items()}
+    members = [("attributes", *member) for member in attributes.items()] + [("properties", *member) for member in properties.items()]
+    data = {name: _spell_flag(name, value) for name, value in data.items()}
+    for mapping, name, value in members:
+        value = _spell_flag(name, value) if mapping == "attributes" else value
         # These are warnings because such calls have always been accepted, and an exception would lose the usage.
         if name in FIELDS:
             if data.get(name) != value:
-                warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because it names a field; pass {name}= instead")
+                warn_rarely(f"meter {meter}: {mapping}[{name!r}] is not sent because it names a field; pass {name}= instead")
         elif data.setdefault(name, value) != value:
-            warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because the keyword {name}= has another value")
-    return {name: spell(own) if isinstance(own, bool) and name not in FIELDS else own for name, own in data.items()}
+            warn_rarely(f"meter {meter}: {mapping}[{name!r}] is not sent because the keyword {name}= has another value")
+    return data
+
+
+def _spell_flag(name: str, value: Any) -> Any:
+    """An attribute is a text, even if it is a boolean."""
+    return spell(value) if isinstance(value, bool) and name not in FIELDS else value
 
 
 class _InThreads:

@@ -3,10 +3,12 @@
 import dataclasses
 import enum
 import functools
+import math
 import re
 import types
 import typing
 import uuid
+from collections.abc import Mapping
 from datetime import date, datetime, timezone
 from decimal import Decimal, InvalidOperation
 
@@ -81,6 +83,17 @@ def encode(value):
     if isinstance(value, dict):
         return {name: encode(own) for name, own in value.items() if own is not None}
     return [encode(own) for own in value] if isinstance(value, (list, tuple)) else value
+
+
+def property_value(value):
+    """A property as JSON has it. Nothing is billed by it, so it can be a float. JSON has no NaN, which becomes a text."""
+    if isinstance(value, Mapping):
+        return {spell(name): property_value(inner) for name, inner in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [property_value(inner) for inner in value]
+    if isinstance(value, float):
+        return value if math.isfinite(value) else str(value)
+    return str(value) if isinstance(value, uuid.UUID) else encode(value)
 
 
 def decode(kind, value):

@@ -14,6 +14,9 @@ pub const FIELDS: [&str; 11] =
 const NEEDED: [&str; 5] = ["account", "service", "usage_type", "quantity", "start"];
 /// What the column of an attribute begins with.
 pub const ATTRIBUTE: &str = "attributes.";
+/// The field that holds a JSON object for the usage archive.
+#[doc(hidden)]
+pub const PROPERTIES: &str = "properties";
 
 /// `FIELD=COLUMN`: a field is in a column with another name, or has a value that all records get.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +32,7 @@ impl std::str::FromStr for ColumnName {
         let (field, column) =
             text.split_once('=').ok_or("expected a field name, '=' and a value, such as quantity=units")?;
         let is_attribute = field.strip_prefix(ATTRIBUTE).is_some_and(|name| !name.is_empty());
-        if !FIELDS.contains(&field) && !is_attribute {
+        if !FIELDS.contains(&field) && !is_attribute && field != PROPERTIES {
             return Err(format!("usage records have no field '{field}'; the fields are {}", words()));
         }
         Ok(ColumnName { field: field.to_owned(), column: column.trim().to_owned() })
@@ -42,6 +45,7 @@ pub struct Columns {
     /// In the order of [`FIELDS`].
     positions: [Option<usize>; FIELDS.len()],
     attributes: Vec<(usize, String)>,
+    properties: Option<usize>,
     /// Columns after the last one with a name, as a separator at the end of every line leaves one. They must be empty.
     unnamed: Vec<usize>,
     /// Columns that belong to no field.
@@ -80,10 +84,28 @@ impl Columns {
         for (field, at) in headings.fields {
             match FIELDS.iter().position(|known| *known == field) {
                 Some(position) => columns.positions[position] = Some(at),
+                None if field == PROPERTIES => columns.properties = Some(at),
                 None => columns.attributes.extend(field.strip_prefix(ATTRIBUTE).map(|name| (at, name.to_owned()))),
             }
         }
         Ok(columns)
+    }
+
+    /// Reads the properties from a column of that name, unless it or the field is mapped.
+    pub(crate) fn find_properties(&mut self, header: &StringRecord, is_converted: bool) -> Result<(), String> {
+        let is_unmapped = |heading: &str| self.left_out.iter().any(|name| name == heading);
+        let is_meant = |at: &usize| header[*at].eq_ignore_ascii_case(PROPERTIES) && is_unmapped(&header[*at]);
+        match (self.properties, &Vec::from_iter((0..header.len()).filter(is_meant))[..]) {
+            (Some(_), _) | (None, []) => return Ok(()),
+            (None, [at]) => self.properties = Some(*at),
+            (None, _) => return Err(format!("column '{PROPERTIES}' appears twice; remove one")),
+        }
+        // The object has all parts of a Parquet struct or map.
+        self.left_out.retain(|name| {
+            let whole = name.split_once('.').filter(|_| is_converted).map_or(&**name, |(outer, _)| outer);
+            !whole.eq_ignore_ascii_case(PROPERTIES)
+        });
+        Ok(())
     }
 
     /// The column of a field.
@@ -96,10 +118,11 @@ impl Columns {
     pub fn written<'r>(&'r self, row: &'r StringRecord) -> RecordTexts<'r> {
         let attributes = self.attributes.iter().map(|(at, name)| (name.as_str(), cell(row, *at)));
         let attributes = attributes.filter(|(_, value)| !value.is_empty());
-        let cell = |position: usize| self.positions[position].map_or("", |at| cell(row, at));
         // Databases write these for a missing value.
-        let optional =
-            |position: usize| Some(cell(position)).filter(|text| !matches!(*text, "NULL" | "\\N")).unwrap_or_default();
+        let unless_null = |text: &'r str| if matches!(text, "NULL" | "\\N") { "" } else { text };
+        let properties = self.properties.map_or("", |at| unless_null(cell(row, at)));
+        let cell = |position: usize| self.positions[position].map_or("", |at| cell(row, at));
+        let optional = |position: usize| unless_null(cell(position));
         RecordTexts {
             id: cell(0),
             account: cell(1),
@@ -113,6 +136,7 @@ impl Columns {
             amount: optional(9),
             corrects: optional(10),
             attributes: if self.attributes.is_empty() { Vec::new() } else { attributes.collect() },
+            properties,
         }
     }
 
@@ -155,6 +179,7 @@ impl Columns {
         };
         let fields = FIELDS.into_iter().zip(self.positions);
         let fields = fields.filter_map(move |(field, at)| Some((at?, field, role_of(field))));
+        let fields = fields.chain(self.properties.map(|at| (at, PROPERTIES, Role::Text)));
         fields.chain(self.attributes.iter().map(|(at, name)| (*at, name.as_str(), Role::Text)))
     }
 }
@@ -181,7 +206,7 @@ fn field_of(heading: &str) -> Option<String> {
 }
 
 fn words() -> String {
-    format!("{} and {ATTRIBUTE}NAME", FIELDS.join(", "))
+    format!("{}, {PROPERTIES} and {ATTRIBUTE}NAME", FIELDS.join(", "))
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ impl OpenInput {
     pub fn read_table(self, options: &TableOptions) -> Result<Input, Error> {
         if let Some(name) = self.folder() {
             let (text, files) =
-                folder_to_csv(Path::new(name)).map_err(|why| Error::invalid(format!("{name}: {why}")))?;
+                folder_to_csv(Path::new(name), options).map_err(|why| Error::invalid(format!("{name}: {why}")))?;
             return Ok(Input { files, ..Input::new(name.to_owned(), text, Vec::new())? });
         }
         self.read_as(|source, notes| table_text(source, options, notes).and_then(json_array::to_lines))

@@ -335,7 +335,13 @@ impl Table {
             ExpectedHeader { is_known: &|heading| names.is_known(heading), enough: columns_needed(fixed).max(3) };
         let reader = TableReader::new(text, options.table.separator, &expected)?;
 
-        let columns_of = |own: &RowMapper| Columns::of(reader.header(), &own.mapping.columns, &own.mapping.fixed);
+        let columns_of = |mapper: &RowMapper| {
+            let mut columns = Columns::of(reader.header(), &mapper.mapping.columns, &mapper.mapping.fixed)?;
+            if mapper.finds_properties() {
+                columns.find_properties(reader.header(), reader.is_converted())?;
+            }
+            Ok(columns)
+        };
         let columns: Result<Vec<Columns>, String> = mappers.iter().map(columns_of).collect();
         let columns = columns.map_err(|why| format!("line {}: {why}", reader.header_line()))?;
         let numbers =
@@ -399,6 +405,10 @@ pub type RecordOrRefusal = Result<UsageRecord, (String, Refusal)>;
 /// Receives a row's id, if it has one, and the parsed row or its verdict.
 pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>, Refusal>);
 
+/// The same, with the row's checked properties.
+#[doc(hidden)]
+pub type RowAndPropertiesSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>, Refusal>, &str);
+
 /// Reads one JSON object as a record.
 pub fn json_record(text: &str) -> RecordOrRefusal {
     let mut record = None;
@@ -408,11 +418,16 @@ pub fn json_record(text: &str) -> RecordOrRefusal {
 
 /// Reads one JSON object as a row for each mapper.
 pub fn json_row(text: &str, mappers: &[RowMapper], take: RowSink<'_>) {
+    json_row_and_properties(text, mappers, &mut |id, row, _| take(id, row));
+}
+
+#[doc(hidden)]
+pub fn json_row_and_properties(text: &str, mappers: &[RowMapper], take: RowAndPropertiesSink<'_>) {
     if !text.starts_with('{') {
         return reject(RowOutcome::unreadable(NOT_AN_OBJECT), take);
     }
     for mapper in mappers {
-        match mapper.read_json(text.as_bytes(), |written| take(written.id, written.view_with_text(None))) {
+        match mapper.read_json(text.as_bytes(), |written| pass_on(written, take)) {
             Ok(outcome) => reject(outcome, take),
             Err(error) => return reject(RowOutcome::unreadable(json_words(&error)), take),
         }
@@ -428,6 +443,16 @@ pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, Stri
 
 /// Gives up to `most` rows of a table to `take`, including the invalid ones. Returns the columns that were ignored.
 pub fn table_rows(text: &Source, options: &ReadOptions, most: usize, take: RowSink<'_>) -> Result<Vec<String>, String> {
+    table_rows_and_properties(text, options, most, &mut |id, row, _| take(id, row))
+}
+
+#[doc(hidden)]
+pub fn table_rows_and_properties(
+    text: &Source,
+    options: &ReadOptions,
+    most: usize,
+    take: RowAndPropertiesSink<'_>,
+) -> Result<Vec<String>, String> {
     let mappers = RowMapper::all(options);
     let (mut reader, mut count) =
         (UsageReader::of_rows(String::new(), Table::open(text, options, &mappers)?, mappers), 0);
@@ -436,17 +461,23 @@ pub fn table_rows(text: &Source, options: &ReadOptions, most: usize, take: RowSi
         if let Some(RowFault::OpenQuote(why)) = &reader.row.fault {
             return Err(format!("line {}: {why}", reader.row.line));
         }
-        let outcome = reader.read_row(|written| take(written.id, written.view_with_text(None)));
+        let outcome = reader.read_row(|written| pass_on(written, take));
         count += usize::from(!matches!(outcome, RowOutcome::Empty));
         reject(outcome, take);
     }
     Ok(reader.left_out().to_vec())
 }
 
+#[inline]
+fn pass_on(written: RecordTexts<'_>, take: RowAndPropertiesSink<'_>) {
+    let RecordTexts { id, properties, .. } = written;
+    take(id, written.view_with_text(None), properties);
+}
+
 /// Gives an invalid row its verdict.
-fn reject(outcome: RowOutcome<()>, take: RowSink<'_>) {
+fn reject(outcome: RowOutcome<()>, take: RowAndPropertiesSink<'_>) {
     if let RowOutcome::Invalid { id, why } = outcome {
-        take(&id, Err(Refusal::new(Reason::InvalidValue, why)));
+        take(&id, Err(Refusal::new(Reason::InvalidValue, why)), "");
     }
 }
 

@@ -1,7 +1,8 @@
 //! Lines, faults and cut-off ends of usage files.
 
-use super::input::Input;
+use super::input::{Input, OpenInput};
 use super::mapping::FieldMapping;
+use super::rows::options::ReadOptions;
 use super::usage::*;
 
 /// Lines with `ok` or the reason, and the last error.
@@ -174,4 +175,45 @@ fn a_padded_id_is_never_a_second_id() {
     for padded in [" e-1", "e-1 ", "e-1\\n", "\u{a0}e-1", "e-1\u{200b}"] {
         assert!(json(padded).contains("white space"), "{padded:?}");
     }
+}
+
+/// The properties of each row, or `invalid`, and then the ignored columns. `columns` are `--column` options.
+pub(crate) fn properties_in(bytes: &[u8], columns: &[&str], is_archived: bool) -> Vec<String> {
+    let (file, mut options) = (tempfile::NamedTempFile::new().unwrap(), ReadOptions::default());
+    std::fs::write(&file, bytes).unwrap();
+    options.fixed =
+        ["account=a", "service=s", "usage_type=u", "start=2026-09-04"].map(|text| text.parse().unwrap()).into();
+    options.columns = columns.iter().map(|text| text.parse().unwrap()).collect();
+    options.table.is_archived = is_archived;
+    let input = OpenInput::new(file.path()).unwrap().read_table(&options.table).unwrap();
+    let mut reader = UsageReader::with_options(&input, None, &options).unwrap();
+    let rows = std::iter::from_fn(|| reader.read(|written| Ok(written.properties.to_owned())));
+    let rows = Vec::from_iter(rows.map(|row| row.unwrap().record.unwrap_or_else(|_| "invalid".to_owned())));
+    [&rows, reader.left_out()].concat()
+}
+
+#[test]
+fn a_column_of_properties_is_read_for_an_archive_or_on_request() {
+    let object = r#"{"a":1.50,"b":["x"]}"#;
+    let table = format!("quantity,Properties\n1,\"{}\"\n1,red\n1,\n1,NULL\nusr_1,\n", object.replace('"', "\"\""));
+    let read = |columns, is_archived| properties_in(table.as_bytes(), columns, is_archived);
+    let text = r#"{"quantity":"usr_1"}"#;
+    assert_eq!(read(&[], true), [object, "invalid", "", "", text]);
+    assert_eq!(read(&[], false), ["", "", "", "", "", "Properties"]);
+    assert_eq!(read(&["properties=Properties"], false), [object, "invalid", "", "", ""]);
+    assert_eq!(read(&["attributes.colour=Properties"], true), ["", "", "", "", text]);
+    assert_eq!(properties_in(b"quantity,attributes.properties\n1,red\n", &[], true), [""]);
+}
+
+#[test]
+fn json_rows_have_an_object_of_properties() {
+    let values =
+        [r#"{"a": {"b":1e3}}"#, "null", "\"\"", "[1]", "\"{}\"", &format!(r#"{{"a":"{}"}}"#, "x".repeat(4_089))];
+    let lines = values.map(|json| format!("{{\"quantity\":1,\"properties\":{json}}}\n")).concat();
+    let read = |columns, is_archived| properties_in(lines.as_bytes(), columns, is_archived);
+    let expected = [values[0], "", "", "invalid", "invalid", "invalid"];
+    assert_eq!(read(&[], false), expected);
+    assert_eq!(read(&["quantity=quantity"], true), expected);
+    assert_eq!(read(&["properties=properties"], false), expected);
+    assert_eq!(read(&["quantity=quantity"], false), [""; 6]);
 }

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::cloud_events::{Data, Event, Name};
 
 /// An authorization takes at most this many events, and one event should fit into it.
-const METERS_MAX: usize = 20;
+pub const METERS_MAX: usize = 20;
 
 type EventList<'t> = Vec<Result<Event<'t>, String>>;
 

@@ -6,10 +6,12 @@ use reckoner_sdk::record_text::{RecordTexts, Value};
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex};
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter, MeterIndex};
 use reckoner_shard::pricing::document::Aggregation;
+use reckoner_shard::usage::record::RecordValues;
 
 use super::cloud_events::{Event, Name};
+use super::event_properties::EventProperties;
 use super::records::{RecordBody, RecordHead, Records};
 
 /// The fields of `data` that are not attributes.
@@ -23,16 +25,19 @@ pub struct Events<'t> {
     events: Vec<Result<Event<'t>, String>>,
     /// The producer and the usage time of each event.
     heads: Vec<Result<(ProducerId, Timestamp), Refusal>>,
-    /// The members of each event's `data` that its meter does not keep.
+    /// The members of each event's `data` that neither its meter nor the usage archive keeps.
     ignored: Vec<Vec<String>>,
     is_strict: bool,
+    is_recording: bool,
+    properties: EventProperties,
 }
 
 impl<'t> Events<'t> {
     /// With `is_strict`, an event is rejected if its `data` has a member that its meter does not keep.
     pub fn new(events: Vec<Result<Event<'t>, String>>, is_strict: bool) -> Events<'t> {
         let heads = events.iter().map(|event| head_of(event.as_ref().map_err(|why| invalid(why.clone()))?)).collect();
-        Events { ignored: vec![Vec::new(); events.len()], events, heads, is_strict }
+        let (is_recording, properties) = Default::default();
+        Events { ignored: vec![Vec::new(); events.len()], events, heads, is_strict, is_recording, properties }
     }
 
     /// The members of an event's `data` that were left out.
@@ -64,10 +69,13 @@ impl Records for Events<'_> {
         ignored.clear();
         let index = meter_of(event, catalogue)?;
         let meter = catalogue.meter(index);
+        let (is_archived, mut is_partial) = (self.is_recording && meter.is_archived, false);
+        self.properties.begin();
 
         // Each member of `data` is a field, an attribute of the meter, or unknown.
         let (mut fields, mut attributes) = (<[Option<Value<'_>>; FIELDS.len()]>::default(), Vec::new());
-        for (Name(name), raw) in event.data.iter().flat_map(|data| &data.0) {
+        let members = || event.data.iter().flat_map(|data| &data.0);
+        for (member @ Name(name), raw) in members() {
             let value = || Value::of_raw(raw).map_err(|_| invalid(format!("{name}: expected a string or a number")));
             let is_repeated = match FIELDS.iter().position(|field| field == name) {
                 Some(field) => fields[field].replace(value()?).is_some(),
@@ -81,7 +89,12 @@ impl Records for Events<'_> {
                     return Err(Refusal::new(Reason::UnknownAttribute, detail));
                 }
                 None => {
-                    ignored.push(name.to_string());
+                    is_partial = true;
+                    if is_archived {
+                        self.properties.push(member, raw)
+                    } else {
+                        ignored.push(name.to_string())
+                    }
                     false
                 }
             };
@@ -108,12 +121,30 @@ impl Records for Events<'_> {
             amount: amount.unwrap_or_default(),
             corrects: corrects.unwrap_or_default(),
             attributes: attributes.filter(|(_, value)| !value.is_empty()).collect(),
+            properties: "",
         };
         let row = texts.view_with_text(Some(*start))?;
         let (exact_id, view) = (row.exact_id, row.resolve(|_| meter.aggregation == Aggregation::Unique)?);
-        let record = buffer.add(&view)?;
-        Ok(RecordBody { record, meter: Some(index), is_partial: !ignored.is_empty(), exact_id })
+        let mut record = buffer.add(&view)?;
+        if is_archived {
+            if is_altered(meter, view.values) {
+                let numbers = members().filter(|(Name(name), _)| name == "quantity" || name == "amount");
+                numbers.for_each(|(name, raw)| self.properties.push(name, raw));
+            }
+            record.properties = self.properties.store(at, buffer)?;
+        }
+        Ok(RecordBody { record, meter: Some(index), is_partial, exact_id })
     }
+
+    fn keep_properties(&mut self, is_recording: bool) {
+        self.is_recording = is_recording;
+    }
+}
+
+/// Whether the log may get a hash or a rounded number in place of the quantity or the amount that was sent.
+fn is_altered(meter: &Meter, mut values: RecordValues) -> bool {
+    meter.aggregation == Aggregation::Unique
+        || meter.round.is_some() && values.fit(meter.scale, meter.round).is_ok_and(|(_, is_rounded)| is_rounded)
 }
 
 /// Checks the context attributes of an event.

@@ -7,6 +7,9 @@ pub mod calendars;
 pub mod cloud_events;
 #[doc(hidden)]
 pub mod event_parts;
+mod event_properties;
+#[cfg(test)]
+mod event_properties_test;
 pub mod events;
 pub mod packing;
 pub mod records;

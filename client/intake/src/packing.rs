@@ -111,6 +111,7 @@ fn pack_one(shares: &[Share], order: &[Origin]) -> PackedBatch {
             amount: record.values.amount.map(|amount| amount.0),
             corrects: buffer.corrects(record).as_bytes(),
         });
+        writer.set_properties(buffer.properties(record.properties).as_bytes());
     }
     PackedBatch { origins: order[..writer.records()].to_vec(), bytes: writer.finish().into(), segments }
 }

@@ -37,4 +37,7 @@ pub trait Records: Send + Sync {
 
     /// Called only for a record that has a head, and again if its catalogue turns out to be another.
     fn body(&mut self, at: usize, catalogue: &Catalogue, buffer: &mut RecordBuffer) -> Result<RecordBody, Refusal>;
+
+    /// Says whether a usage archive is recording, for the bodies that are read next.
+    fn keep_properties(&mut self, _is_recording: bool) {}
 }

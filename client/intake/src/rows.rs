@@ -56,15 +56,17 @@ impl RowList {
         RowList { buffer: RecordBuffer::with_capacity(rows), rows: Vec::with_capacity(rows), ..RowList::default() }
     }
 
-    /// Adds a row, or the reason why it is invalid.
-    pub fn push(&mut self, id: &str, row: Result<MaybeText<RecordView<'_>>, Refusal>) {
+    /// Adds a row with its checked properties, or the reason why it is invalid.
+    pub fn push(&mut self, id: &str, row: Result<MaybeText<RecordView<'_>>, Refusal>, properties: &str) {
         let row = row.and_then(|MaybeText { record, unless_unique, exact_id }| {
             if exact_id.is_some() {
                 self.exact_ids.resize(self.rows.len(), None);
                 self.exact_ids.push(exact_id);
             }
             self.unless_unique.extend(unless_unique.map(|refusal| (self.rows.len(), refusal)));
-            self.buffer.add(&record)
+            let mut record = self.buffer.add(&record)?;
+            record.properties = self.buffer.add_properties(properties);
+            Ok(record)
         });
         let row = row.and_then(|record| match id.is_empty() {
             false => Ok(record),

@@ -28,11 +28,18 @@ pub struct TotalList {
     /// The id of a total is its position.
     totals: Vec<UsageRecord>,
     positions: HashMap<(SeriesKey, Timestamp), usize>,
+    /// By position, for the totals that have any.
+    properties: HashMap<usize, String>,
 }
 
 impl TotalList {
     /// Adds a checked record to the total of its series and start, and returns that total's position.
     pub fn add(&mut self, record: UsageRecord) -> Result<usize, Refusal> {
+        self.add_with_properties(record, String::new())
+    }
+
+    /// The same with checked properties. They describe a total only if all its rows have the same.
+    pub fn add_with_properties(&mut self, record: UsageRecord, properties: String) -> Result<usize, Refusal> {
         let key = (record.series(), record.start);
         let Some(&at) = self.positions.get(&key) else {
             let at = self.totals.len();
@@ -41,10 +48,14 @@ impl TotalList {
                 return Err(Refusal::new(Reason::LimitReached, detail));
             }
             self.positions.insert(key, at);
+            self.properties.extend((!properties.is_empty()).then_some((at, properties)));
             self.totals.push(UsageRecord { id: at.to_string(), corrects: None, ..record });
             return Ok(at);
         };
 
+        if self.properties.get(&at) != Some(&properties) {
+            self.properties.remove(&at);
+        }
         let total = &mut self.totals[at];
         let too_large = || Refusal::new(Reason::QuantityTooLarge, "the total of this series and period is too large");
         let amount = total.amount.unwrap_or_default().checked_add(record.amount.unwrap_or_default());
@@ -91,13 +102,15 @@ impl TotalList {
         let batcher = Batcher::of_totals(client.clone(), producer, as_of, settings, sink).await?;
 
         // Credits come after the charges that they reduce.
-        let (credits, charges): (Vec<_>, Vec<_>) = self.totals.iter().partition(|own| counted(own) < 0);
+        let (credits, charges): (Vec<_>, Vec<_>) =
+            self.totals.iter().enumerate().partition(|(_, total)| counted(total) < 0);
         for totals in [charges, credits] {
             for window in totals.chunks(WINDOW) {
-                let accounts: Vec<AccountId> = window.iter().map(|own| own.account.clone()).collect();
+                let accounts: Vec<AccountId> = window.iter().map(|(_, total)| total.account.clone()).collect();
                 batcher.look_up(&accounts).await?;
-                for total in window {
-                    batcher.push_record(None, total).await?;
+                for (at, total) in window {
+                    let properties = self.properties.get(at).map_or("", String::as_str);
+                    batcher.push_record_with_properties(None, total, properties).await?;
                 }
             }
             batcher.flush().await?;
@@ -112,4 +125,27 @@ impl TotalList {
 /// Only a meter that counts money takes a record with an amount.
 fn counted(total: &UsageRecord) -> i128 {
     total.amount.map_or(total.quantity.0, |amount| amount.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_total_has_the_properties_that_all_its_rows_share() {
+        let json = r#"{"account":"a","service":"s","usage_type":"u","quantity":"1","start":"2026-09-04T00:00:00Z"}"#;
+        for (rows, expected) in [
+            (&["a"][..], Some("a")),
+            (&["a", "a"], Some("a")),
+            (&["a", "b", "a"], None),
+            (&["", "a"], None),
+            (&["a", ""], None),
+        ] {
+            let mut list = TotalList::default();
+            for properties in rows {
+                list.add_with_properties(serde_json::from_str(json).unwrap(), (*properties).to_owned()).unwrap();
+            }
+            assert_eq!(list.properties.get(&0).map(String::as_str), expected, "{rows:?}");
+        }
+    }
 }

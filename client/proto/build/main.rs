@@ -65,6 +65,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let (mut config, mut descriptors) = (prost_build::Config::new(), compiler.file_descriptor_set());
     descriptors.file.iter_mut().for_each(grown_requests::split);
+    let unreleased = descriptors.file.iter_mut().filter(|file| UNRELEASED.contains(&file.name()));
+    unreleased.flat_map(|file| &mut file.message_type).for_each(grown_requests::use_grown_forms);
     let grown = grown_requests::GROWN.map(|(name, _)| name);
     for name in grown {
         config.type_attribute(format!(".reckoner.v1.{name}V2"), "#[non_exhaustive]");

@@ -19,6 +19,7 @@ mod numbers;
 mod offboarding;
 mod payments;
 mod profiles;
+mod properties;
 mod receivables;
 mod records;
 mod reports;

@@ -11,6 +11,8 @@ pub mod error;
 pub mod ignored_columns;
 mod plans;
 pub mod positions;
+#[doc(hidden)]
+pub mod properties;
 pub mod record_text;
 mod resolve;
 pub mod retry;

@@ -31,6 +31,8 @@ pub struct RecordTexts<'r> {
     pub amount: &'r str,
     pub corrects: &'r str,
     pub attributes: Vec<(&'r str, &'r str)>,
+    /// A JSON object for the usage archive. It is no part of the parsed record.
+    pub properties: &'r str,
 }
 
 /// A text, or a number with the digits that were written: none of them passes through binary floating point. `null` is
@@ -153,6 +155,7 @@ impl<'r> RecordTexts<'r> {
             "end" => &mut self.end,
             "amount" => &mut self.amount,
             "corrects" => &mut self.corrects,
+            "properties" => &mut self.properties,
             attribute => {
                 let name = attribute.split_once('.').map_or(attribute, |(_, name)| name);
                 self.attributes.retain(|(own, _)| *own != name);

@@ -52,16 +52,19 @@ impl<'c> CheckedRecords<'c> {
         }
     }
 
-    /// The records among the next `rows` rows, with their lines. `None` at the end of the file.
-    pub async fn next(&mut self, rows: usize) -> Result<Option<Vec<(u64, UsageRecord)>>, Error> {
+    /// The records among the next `rows` rows, with their lines and properties. `None` at the end of the file.
+    pub async fn next(&mut self, rows: usize) -> Result<Option<Vec<(u64, UsageRecord, String)>>, Error> {
         let parse = |written: RecordTexts<'_>| {
+            let properties = written.properties.to_owned();
             let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
-            Ok((row.record.days, row.map(|view| view.to_record())))
+            Ok((row.record.days, properties, row.map(|view| view.to_record())))
         };
         let (mut window, mut count) = (Vec::new(), 0);
         while count < rows {
             match self.reader.read(parse) {
-                Some(Ok(Row { line, record: Ok((days, row)) })) => window.push((line, days, row)),
+                Some(Ok(Row { line, record: Ok((days, properties, row)) })) => {
+                    window.push((line, days, properties, row))
+                }
                 Some(Ok(Row { line, record: Err(why) })) => self.problems.add(line, UNREADABLE, &why),
                 Some(Err(error)) => self.stopped = Some(error),
                 None => break,
@@ -72,7 +75,7 @@ impl<'c> CheckedRecords<'c> {
         self.calendars.load(self.client, accounts, self.since, &|_| true).await?;
 
         let mut records = Vec::with_capacity(window.len());
-        for (line, days, MaybeText { mut record, unless_unique, exact_id }) in window {
+        for (line, days, properties, MaybeText { mut record, unless_unique, exact_id }) in window {
             let mut refusal = self.calendars.place_record(&mut record, days).and(record.check()).err();
             if let (None, Some(own)) = (&refusal, unless_unique) {
                 refusal = self.client.text_refusal(&record, own, self.since).await?;
@@ -82,7 +85,7 @@ impl<'c> CheckedRecords<'c> {
             }
             match refusal {
                 Some(refusal) => self.problems.add(line, &refusal.reason.code(), &refusal.detail),
-                None => records.push((line, record)),
+                None => records.push((line, record, properties)),
             }
         }
         Ok((count > 0).then_some(records))

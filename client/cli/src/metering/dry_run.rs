@@ -120,11 +120,11 @@ pub(super) async fn run(
 /// The records that their shards would count. The others are added to the problems.
 async fn accepted(
     records: &mut CheckedRecords<'_>,
-    window: Vec<(u64, UsageRecord)>,
+    window: Vec<(u64, UsageRecord, String)>,
     are_totals: bool,
 ) -> Result<Vec<(u64, UsageRecord, Assignment)>, Error> {
     let (mut assigned, mut by_shard) = (Vec::new(), BTreeMap::<_, (Vec<usize>, CheckUsageRequest)>::new());
-    for (line, record) in window {
+    for (line, record, _) in window {
         match records.assign(&record).await? {
             Err(refusal) => records.problems.add(line, &refusal.reason.code(), &refusal.detail),
             Ok(assignment) => {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
 
-use reckoner_files::columns::ATTRIBUTE;
+use reckoner_files::columns::{ATTRIBUTE, ColumnName, PROPERTIES};
 use reckoner_files::input::Input;
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_files::table::spool::ROW_BYTES_MAX;
@@ -36,8 +36,10 @@ pub(super) struct OpenProducer {
 
 /// A hash of the options that decide which record a line becomes. `None` for a file that is read as it is.
 pub(super) fn mapping_key(options: &ReadOptions) -> Option<Digest> {
-    let columns = options.columns.iter().map(|own| format!("column {}={}", own.field, own.column));
-    let fixed = options.fixed.iter().map(|own| format!("set {}={}", own.field, own.column));
+    // Properties are no part of a record's identity.
+    let counts = |option: &&ColumnName| option.field != PROPERTIES;
+    let columns = options.columns.iter().filter(counts).map(|own| format!("column {}={}", own.field, own.column));
+    let fixed = options.fixed.iter().filter(counts).map(|own| format!("set {}={}", own.field, own.column));
     let quantities = options.quantities.iter().map(|own| format!("quantity {}={}", own.usage_type, own.column));
     let mut all: Vec<String> = columns.chain(fixed).chain(quantities).collect();
     all.sort_unstable();

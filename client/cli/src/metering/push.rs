@@ -47,8 +47,9 @@ struct Push<'p> {
 /// Pushes a file and waits for all verdicts. Exit 1 where a line was not accepted or the file is cut off.
 pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     // A missing cluster is reported before the command waits for a stream.
-    let (opened, options) = (OpenInput::new(&arguments.file)?, arguments.read_options());
+    let (opened, mut options) = (OpenInput::new(&arguments.file)?, arguments.read_options());
     let client = globals.connect().await?;
+    options.table.is_archived = client.keeps_properties().await?;
     let input = opened.read_table(&options.table)?;
     input.notes.iter().for_each(|note| out.warn(note));
     let mut push = Push { client: &client, input: &input, arguments, options: &options, out };
@@ -86,13 +87,15 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     }
 
     let bar = out.progress(records, "records");
-    let mut sender = FileSender { client: &client, settings: settings.clone(), bar, calendars: Calendars::default() };
+    let (calendars, is_archived) = (Calendars::default(), options.table.is_archived);
+    let mut sender = FileSender { client: &client, settings: settings.clone(), bar, calendars, is_archived };
     let sent = match known_by {
         KnownBy::Id => sender.send(push.reader(&options)?, (outcome.producer.clone(), None), &mut outcome).await,
         KnownBy::Period => {
             let producer =
                 OpenProducer::of_totals(&client, outcome.producer.clone(), &options, push.reader(&options)?).await?;
-            restate::send(&client, producer, push.checked_records()?, arguments.as_of, settings, &mut outcome).await
+            let records = push.checked_records()?;
+            restate::send(&client, producer, (records, is_archived), arguments.as_of, settings, &mut outcome).await
         }
         KnownBy::Line if arguments.producer.is_none() && !input.files().is_empty() => {
             let passes = push.open_file_producers(&lines, &mut outcome).await?;
@@ -167,8 +170,8 @@ impl<'p> Push<'p> {
             return Ok(());
         }
         let mut sample = records.next(ROWS_SAMPLED).await?.unwrap_or_default();
-        sample.dedup_by_key(|(_, record)| record.account.clone());
-        for (_, record) in sample {
+        sample.dedup_by_key(|(_, record, _)| record.account.clone());
+        for (_, record, _) in sample {
             match self.client.forgotten_attribute(&ignored, (&record.account, record.start), &|_| true).await? {
                 Some(why) if self.options.columns.is_empty() => {
                     return Err(Error::invalid(format!("{}: {why}; nothing was sent", self.input.name)));
@@ -186,7 +189,7 @@ impl<'p> Push<'p> {
     /// Whether any of the first records has a customer and a meter. If none has, the mapping is likely to be corrected.
     async fn is_countable(&self, options: &ReadOptions) -> Result<bool, Error> {
         let mut records = CheckedRecords::new(self.client, self.reader(options)?, Problems::new(0));
-        for (_, record) in records.next(ROWS_SAMPLED).await?.unwrap_or_default() {
+        for (_, record, _) in records.next(ROWS_SAMPLED).await?.unwrap_or_default() {
             if records.assign(&record).await?.is_ok() {
                 return Ok(true);
             }

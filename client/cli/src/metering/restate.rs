@@ -17,15 +17,16 @@ use super::push_report::PushOutcome;
 pub(super) async fn send(
     client: &Client,
     producer: OpenProducer,
-    mut records: CheckedRecords<'_>,
+    (mut records, is_archived): (CheckedRecords<'_>, bool),
     as_of: Option<Timestamp>,
     settings: BatchSettings,
     outcome: &mut PushOutcome,
 ) -> Result<(), Error> {
     let (mut list, mut rows) = (TotalList::default(), Vec::new());
     while let Some(window) = records.next(WINDOW).await? {
-        for (line, record) in window {
-            rows.push((line, list.add(record)?));
+        for (line, record, properties) in window {
+            let properties = if is_archived { properties } else { String::new() };
+            rows.push((line, list.add_with_properties(record, properties)?));
         }
     }
     outcome.records = rows.len() as u64;

@@ -84,14 +84,21 @@ pub(super) struct FileSender<'c> {
     pub settings: BatchSettings,
     pub bar: ProgressBar,
     pub calendars: Calendars,
+    /// Properties are sent only to a cluster that keeps them.
+    pub is_archived: bool,
 }
 
 /// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
 type CheckedRow = MaybeText<Result<BufferedRecord, Box<UsageRecord>>>;
 
-fn check_row(buffer: &mut RecordBuffer, written: RecordTexts<'_>) -> Result<CheckedRow, String> {
+fn check_row(buffer: &mut RecordBuffer, written: RecordTexts<'_>, is_archived: bool) -> Result<CheckedRow, String> {
+    let properties = buffer.add_properties(if is_archived { written.properties } else { "" });
     let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
-    Ok(row.map(|view| buffer.add(&view).map_err(|_| Box::new(view.to_record()))))
+    Ok(row.map(|view| {
+        let mut record = buffer.add(&view).map_err(|_| Box::new(view.to_record()))?;
+        record.properties = properties;
+        Ok(record)
+    }))
 }
 
 impl FileSender<'_> {
@@ -140,7 +147,7 @@ impl FileSender<'_> {
         loop {
             buffer.clear_ids();
             while window.len() < WINDOW {
-                match reader.read(|written| check_row(&mut buffer, written)) {
+                match reader.read(|written| check_row(&mut buffer, written, self.is_archived)) {
                     Some(Ok(row)) => window.push(row),
                     Some(Err(error)) => outcome.stopped = Some(error),
                     None => break,

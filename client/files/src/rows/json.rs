@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use super::mapper::{RowMapper, RowOutcome};
 use super::options::ReadOptions;
-use crate::columns::{ATTRIBUTE, FIELDS};
+use crate::columns::{ATTRIBUTE, FIELDS, PROPERTIES};
 use crate::mapping::FieldMapping;
 use crate::table::cells::unpadded;
 use crate::table::headings::{is_typo_of, listed};
@@ -47,6 +47,13 @@ struct JsonRecord<'a> {
     corrects: Value<'a>,
     #[serde(borrow, default)]
     attributes: Option<BTreeMap<String, Value<'a>>>,
+    #[serde(borrow, default)]
+    properties: Option<&'a RawValue>,
+}
+
+/// As in the other fields, an empty string is an absent value.
+fn properties_of(raw: Option<&RawValue>) -> &str {
+    raw.map(RawValue::get).filter(|json| *json != "\"\"").unwrap_or_default()
 }
 
 impl JsonRecord<'_> {
@@ -65,6 +72,7 @@ impl JsonRecord<'_> {
             amount: &self.amount.0,
             corrects: &self.corrects.0,
             attributes: attributes.map(|(name, value)| (name.as_str(), &*value.0)).collect(),
+            properties: properties_of(self.properties),
         }
     }
 }
@@ -85,9 +93,13 @@ impl RowMapper {
         let is_named = |field: &&str| columns.iter().chain(fixed).any(|own| own.field == *field);
         let plain = FIELDS.into_iter().filter(|field| !is_named(field)).map(|field| (field, field));
         let mut values: Vec<(String, Value<'_>)> = Vec::new();
+        let is_unmapped = self.finds_properties() && columns.iter().all(|option| option.column != PROPERTIES);
+        let plain = plain.chain(is_unmapped.then_some((PROPERTIES, PROPERTIES)));
         for (field, path) in plain.chain(columns.iter().map(|own| (own.field.as_str(), own.column.as_str()))) {
-            if let Some(raw) = member(&object, path) {
-                values.push((field.to_owned(), serde_json::from_str(raw.get())?));
+            match member(&object, path) {
+                raw if field == PROPERTIES => values.push((field.to_owned(), Value(properties_of(raw).into()))),
+                Some(raw) => values.push((field.to_owned(), serde_json::from_str(raw.get())?)),
+                None => (),
             }
         }
         if let Some(raw) = object.get("attributes") {

@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
+use reckoner_sdk::properties;
 use reckoner_sdk::record_text::RecordTexts;
 
 use super::options::{QuantityColumn, ReadOptions};
-use crate::columns::ColumnName;
+use crate::columns::{ColumnName, PROPERTIES};
 use crate::mapping::FieldMapping;
 use crate::table::numbers::DecimalMark;
 use crate::table::times::TimeReader;
@@ -54,6 +55,7 @@ pub struct RowMapper {
     pub(crate) skips_idle_rows: bool,
     /// Whether a JSON id with white space around it is invalid. A table's cells lose that white space.
     pub(crate) rejects_padded_ids: bool,
+    is_archived: bool,
 }
 
 impl RowMapper {
@@ -79,7 +81,14 @@ impl RowMapper {
             usage_type: quantity.map(|own| own.usage_type.clone()),
             skips_idle_rows: false,
             rejects_padded_ids: false,
+            is_archived: table.is_archived,
         }
+    }
+
+    /// Whether a column `properties` is read although no option names it.
+    pub(crate) fn finds_properties(&self) -> bool {
+        let FieldMapping { columns, fixed, .. } = &self.mapping;
+        self.is_archived && columns.iter().chain(fixed).all(|option| option.field != PROPERTIES)
     }
 
     /// Hands the fields of a row to `take` as records have them.
@@ -98,18 +107,25 @@ impl RowMapper {
 
         // Most rows need no rewriting.
         let is_whole = written.amount.is_empty() && written.quantity.bytes().all(|byte| byte.is_ascii_digit());
-        if is_whole && self.usage_type.is_none() && self.times.keeps(written.start) && self.times.keeps(written.end) {
+        let has_properties = !written.properties.is_empty() || self.is_archived && written.quantity.starts_with('0');
+        if is_whole
+            && !has_properties
+            && self.usage_type.is_none()
+            && self.times.keeps(written.start)
+            && self.times.keeps(written.end)
+        {
             return RowOutcome::Record(take(written));
         }
         let (id, corrects) = (self.id_of(written.id), self.id_of(written.corrects));
         match self.values(&written, number) {
-            Ok([quantity, amount, start, end]) => RowOutcome::Record(take(RecordTexts {
+            Ok([quantity, amount, start, end, properties]) => RowOutcome::Record(take(RecordTexts {
                 id: &id,
                 corrects: &corrects,
                 quantity: &quantity,
                 amount: &amount,
                 start: &start,
                 end: &end,
+                properties: &properties,
                 ..written
             })),
             Err(why) => RowOutcome::Invalid { id: id.into_owned(), why },
@@ -133,13 +149,15 @@ impl RowMapper {
         }
     }
 
-    fn values<'t>(&self, written: &RecordTexts<'t>, number: NumberReader<'_>) -> Result<[Cow<'t, str>; 4], String> {
+    fn values<'t>(&self, written: &RecordTexts<'t>, number: NumberReader<'_>) -> Result<[Cow<'t, str>; 5], String> {
         let number = |field: &str, text: &'t str| match text.is_empty() || self.mapping.fixed(field).is_some() {
             true => Ok(Cow::Borrowed(text)),
             false => number(field, text).map_err(|why| format!("{field}: {why}")),
         };
         let time = |field: &str, text: &'t str| self.times.read(text).map_err(|why| format!("{field}: {why}"));
         let (quantity, amount) = (number("quantity", written.quantity)?, number("amount", written.amount)?);
-        Ok([quantity, amount, time("start", written.start)?, time("end", written.end)?])
+        let properties = properties::of_row(written.properties, &quantity, self.is_archived);
+        let properties = properties.map_err(|refusal| refusal.detail)?;
+        Ok([quantity, amount, time("start", written.start)?, time("end", written.end)?, properties])
     }
 }

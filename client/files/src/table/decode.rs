@@ -30,7 +30,7 @@ pub fn table_text(source: Source, options: &TableOptions, notes: &mut Vec<String
     let beginning = source.beginning(4).map_err(failed)?;
     let text = match &beginning[..] {
         b"PK\x03\x04" => return workbook::convert::to_csv(&source, options.sheet.as_deref(), notes),
-        b"PAR1" => return parquet::convert::to_csv(&source),
+        b"PAR1" => return parquet::convert::to_csv(&source, options),
         b"PARE" => return Err("the Parquet file is encrypted; export it without encryption".to_owned()),
         b"\xD0\xCF\x11\xE0" => {
             return Err("the file is an .xls workbook or is protected by a password; save it as .xlsx without a \

@@ -29,6 +29,10 @@ pub struct TableOptions {
     /// Sheet to read from an .xlsx workbook. Defaults to the first visible sheet that has data
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
+    /// The rows are usage for an archive. Otherwise a column `properties` is ignored, as release 0.2.0 ignores it.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub is_archived: bool,
 }
 
 pub fn separator_named(name: &str) -> Result<u8, String> {

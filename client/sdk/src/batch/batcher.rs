@@ -43,6 +43,7 @@ use super::records::{OptionalFields, PendingRecord, Series};
 use crate::client::Client;
 use crate::directory::HOME_RETENTION;
 use crate::error::Error;
+use crate::properties;
 use crate::proto;
 use crate::task;
 
@@ -211,8 +212,19 @@ impl Batcher {
     /// under way. A record that cannot be packed is refused here, which the sink is told like any other refusal: its
     /// number is skipped, and since the same check gives the same refusal every time, a repeat is refused again.
     pub async fn push_record(&self, number: Option<u64>, record: &UsageRecord) -> Result<(), Error> {
+        self.push_record_with_properties(number, record, "").await
+    }
+
+    /// The same with properties for the usage archive: a JSON object of up to 4,096 bytes, or an empty text. A cluster
+    /// without an archive drops them, and a node of release 0.2.0 rejects their batch.
+    pub async fn push_record_with_properties(
+        &self,
+        number: Option<u64>,
+        record: &UsageRecord,
+        properties: &str,
+    ) -> Result<(), Error> {
         let key = record.series();
-        let (series, quantity, extra) = match self.prepare(&key, record).await? {
+        let (series, quantity, extra) = match self.prepare(&key, record, properties).await? {
             Ok(prepared) => prepared,
             Err(refusal) => return self.refuse(number, &record.id, refusal),
         };
@@ -256,10 +268,12 @@ impl Batcher {
         &self,
         key: &SeriesKey,
         record: &UsageRecord,
+        properties: &str,
     ) -> Result<Result<(Series, i128, Option<OptionalFields>), Refusal>, Error> {
-        if let Err(refusal) = record.check() {
-            return Ok(Err(refusal));
-        }
+        let properties = match record.check().and_then(|()| properties::checked(properties)) {
+            Ok(properties) => properties,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
         if self.shared.epoch.is_none() && record.id.is_empty() {
             let detail = "the record has no ID, which its producer requires to detect duplicates; set `id`, or use a \
                      producer with sequence numbers";
@@ -276,12 +290,7 @@ impl Batcher {
                 (quantity, amount) = (rounded.scaled(series.scale()), rounded.amount);
             }
         }
-        let extra =
-            (record.end.is_some() || record.amount.is_some() || record.corrects.is_some()).then(|| OptionalFields {
-                end: record.end,
-                amount: amount.map(|amount| amount.0),
-                corrects: record.corrects.clone().unwrap_or_default(),
-            });
+        let extra = OptionalFields::of(record.end, amount, record.corrects.as_deref().unwrap_or_default(), &properties);
         Ok(quantity.map(|quantity| (series, quantity, extra)))
     }
 
@@ -321,7 +330,7 @@ impl Batcher {
         let gathering = self.shared.gathering(open, series)?;
         let has_extra = extra.is_some();
         if let Some(extra) = extra {
-            gathering.bytes += 64 + extra.corrects.len();
+            gathering.bytes += extra.bytes();
             gathering.body.extras.insert(number, extra.clone());
         }
         gathering.add(PendingRecord { quantity, number, start, series: series.index, slot: series.slot, has_extra });
@@ -343,7 +352,7 @@ impl Batcher {
         gathering.bytes += id.len();
         let has_extra = extra.is_some();
         if let Some(extra) = extra {
-            gathering.bytes += 64 + extra.corrects.len();
+            gathering.bytes += extra.bytes();
             gathering.body.extras.insert(number, extra.clone());
         }
         gathering.add(PendingRecord { quantity, number, start, series: series.index, slot: series.slot, has_extra });

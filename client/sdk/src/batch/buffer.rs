@@ -18,6 +18,7 @@ use crate::record_text::{BareDays, RecordView};
 #[derive(Clone, Debug, Default)]
 pub struct RecordBuffer {
     ids: String,
+    properties: String,
     dimensions: Vec<Arc<Dimensions>>,
     /// The hash of each set of dimensions, and its position.
     index: HashTable<(u64, u32)>,
@@ -35,6 +36,16 @@ pub struct BufferedRecord {
     id: Range<u32>,
     /// The id of the corrected record lies between `id` and here.
     corrects_end: u32,
+    #[doc(hidden)]
+    pub properties: PropertiesSpan,
+}
+
+/// The position of a record's properties in a buffer. The default stands for none.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct PropertiesSpan {
+    start: u32,
+    end: u32,
 }
 
 impl RecordBuffer {
@@ -53,7 +64,23 @@ impl RecordBuffer {
         let id = begin..self.ids.len() as u32;
         self.ids.push_str(view.corrects.unwrap_or_default());
         let (account, corrects_end) = (view.account.clone(), self.ids.len() as u32);
-        Ok(BufferedRecord { account, dimensions, values: view.values, days: view.days, id, corrects_end })
+        let properties = PropertiesSpan::default();
+        Ok(BufferedRecord { account, dimensions, values: view.values, days: view.days, id, corrects_end, properties })
+    }
+
+    /// Stores properties that have been checked.
+    #[doc(hidden)]
+    #[inline]
+    pub fn add_properties(&mut self, json: &str) -> PropertiesSpan {
+        let start = self.properties.len() as u32;
+        self.properties.push_str(json);
+        PropertiesSpan { start, end: self.properties.len() as u32 }
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn properties(&self, span: PropertiesSpan) -> &str {
+        self.properties.get(span.start as usize..span.end as usize).unwrap_or_default()
     }
 
     pub fn id(&self, record: &BufferedRecord) -> &str {
@@ -87,9 +114,10 @@ impl RecordBuffer {
         view.to_record()
     }
 
-    /// Forgets the ids of all records so far. Dimensions keep their numbers.
+    /// Forgets the ids and the properties of all records so far. Dimensions keep their numbers.
     pub fn clear_ids(&mut self) {
         self.ids.clear();
+        self.properties.clear();
     }
 
     fn number_of(&mut self, view: &RecordView<'_>) -> Result<u32, Refusal> {

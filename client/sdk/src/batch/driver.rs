@@ -30,7 +30,7 @@ use crate::routes::REFRESH_INTERVAL;
 use crate::task;
 
 /// A batch ends before a record could take it over the limit: a definition has at most 5 names and 16 attributes of two
-/// names, 128 bytes each.
+/// names, 128 bytes each, and properties have at most 4 KiB.
 const BATCH_BYTES_FULL: usize = BATCH_BYTES_MAX - 64 * 1024;
 /// How often waits and ages are looked at while there is work.
 const TICK: Duration = Duration::from_millis(2);

@@ -56,15 +56,13 @@ impl<'a> Feeder<'a> {
         record: &BufferedRecord,
     ) -> Result<(), Error> {
         let (id, corrects, values) = (buffer.id(record), buffer.corrects(record), &record.values);
+        let properties = buffer.properties(record.properties);
         let series = self.series_of(buffer, record).await?.filter(|_| number.is_some() || !id.is_empty());
         let Some((series, Ok(quantity))) = series.map(|series| (series, values.scaled(series.scale()))) else {
-            return Box::pin(self.batcher.push_record(number, &buffer.to_record(record))).await;
+            return Box::pin(self.batcher.push_record_with_properties(number, &buffer.to_record(record), properties))
+                .await;
         };
-        let extra = (values.end.is_some() || values.amount.is_some() || !corrects.is_empty()).then(|| OptionalFields {
-            end: values.end,
-            amount: values.amount.map(|amount| amount.0),
-            corrects: corrects.to_owned(),
-        });
+        let extra = OptionalFields::of(values.end, values.amount, corrects, properties);
         self.batcher.push_prepared((number, id), series, quantity, values.start, extra.as_ref()).await
     }
 

@@ -23,6 +23,9 @@ use crate::directory::Home;
 use crate::error::Error;
 use crate::positions::Positions;
 
+/// Records with properties take the room of one record for so many bytes, which bounds their memory.
+const ROOM_BYTES: usize = 256;
+
 /// How records are gathered and sent.
 #[derive(Clone, Debug)]
 pub struct BatchSettings {
@@ -268,7 +271,8 @@ impl BatcherShared {
         if count == 0 {
             return Ok(());
         }
-        let Ok(permit) = self.room.clone().try_acquire_many_owned(count as u32) else {
+        let weight = (open.bodies[at].bytes / ROOM_BYTES).min(self.config.records_max).max(count);
+        let Ok(permit) = self.room.clone().try_acquire_many_owned(weight as u32) else {
             return if self.room.is_closed() { Err(NotTaken::Failed) } else { Err(NotTaken::Full) };
         };
         open.bodies[at].body.permit = Some(permit);

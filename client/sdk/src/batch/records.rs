@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;
@@ -42,6 +43,26 @@ pub struct OptionalFields {
     pub amount: Option<i128>,
     /// Empty: corrects nothing.
     pub corrects: String,
+    #[doc(hidden)]
+    pub properties: String,
+}
+
+impl OptionalFields {
+    /// `None` for a record that has none of them.
+    #[inline]
+    pub(super) fn of(end: Option<Timestamp>, amount: Option<Money>, corrects: &str, properties: &str) -> Option<Self> {
+        (end.is_some() || amount.is_some() || !corrects.is_empty() || !properties.is_empty()).then(|| OptionalFields {
+            end,
+            amount: amount.map(|amount| amount.0),
+            corrects: corrects.to_owned(),
+            properties: properties.to_owned(),
+        })
+    }
+
+    /// About what they add to a batch.
+    pub(super) fn bytes(&self) -> usize {
+        64 + self.corrects.len() + self.properties.len()
+    }
 }
 
 /// One record: 48 bytes.

@@ -8,7 +8,7 @@ use super::Client;
 use super::calls::{calls, target_of};
 use crate::error::Error;
 use crate::proto::{self, AuthorizeReply, VerdictKind};
-use crate::wire::usage::row;
+use crate::wire::usage::row_with_properties;
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
@@ -27,6 +27,8 @@ pub struct Authorization {
     pub producer: String,
     /// With their ids, the current time and their highest quantities.
     pub records: Vec<UsageRecord>,
+    /// A JSON object that the usage archive keeps with each record. Empty for none.
+    pub properties: String,
     /// A feature that the account must have.
     pub feature: Option<String>,
     /// The seconds until the holds expire. Defaults to 60.
@@ -67,14 +69,22 @@ pub enum AuthorizationError<T, E> {
 
 impl Authorization {
     pub fn new(producer: impl Into<String>, records: Vec<UsageRecord>) -> Authorization {
-        let (feature, ttl, on_unavailable) = Default::default();
-        Authorization { producer: producer.into(), records, feature, ttl, timeout: TIMEOUT_DEFAULT, on_unavailable }
+        let (properties, feature, ttl, on_unavailable) = Default::default();
+        Authorization {
+            producer: producer.into(),
+            records,
+            properties,
+            feature,
+            ttl,
+            timeout: TIMEOUT_DEFAULT,
+            on_unavailable,
+        }
     }
 
     /// The request for [`Client::authorize`].
     pub fn request(&self) -> proto::AuthorizeRequest {
         let mut request = proto::AuthorizeRequest::default();
-        (request.producer, request.rows) = (self.producer.clone(), rows(&self.records));
+        (request.producer, request.rows) = (self.producer.clone(), rows(&self.records, &self.properties));
         (request.feature, request.ttl) = (self.feature.clone().unwrap_or_default(), self.ttl);
         request
     }
@@ -103,12 +113,12 @@ impl Client {
             Err(error) => return Err(AuthorizationError::Undecided(error)),
         }
 
-        let Authorization { producer, mut records, .. } = authorization;
+        let Authorization { producer, mut records, properties, .. } = authorization;
         let result = work(&mut records).await;
         let is_ok = result.is_ok();
         let (records, unused): (Vec<_>, Vec<_>) =
             records.into_iter().partition(|record| is_ok && !record.quantity.is_zero());
-        let reported = self.report(&producer, &records).await;
+        let reported = self.report(&producer, &records, &properties).await;
         for record in unused {
             let mut request = proto::ReleaseAuthorizationRequest::default();
             (request.account, request.source, request.id) = (record.account.to_string(), producer.clone(), record.id);
@@ -123,12 +133,13 @@ impl Client {
         }
     }
 
-    async fn report(&self, producer: &str, records: &[UsageRecord]) -> Result<(), Error> {
+    async fn report(&self, producer: &str, records: &[UsageRecord], properties: &str) -> Result<(), Error> {
         if records.is_empty() {
             return Ok(());
         }
-        let request = proto::PushRowsRequest { producer: producer.to_owned(), epoch: None, rows: rows(records) };
-        self.push_rows(request).await?.verdicts.into_iter().try_for_each(|verdict| {
+        let mut request = proto::PushRowsRequestV2::default();
+        (request.producer, request.rows) = (producer.to_owned(), rows(records, properties));
+        self.push_rows_v2(request).await?.verdicts.into_iter().try_for_each(|verdict| {
             match (verdict.kind(), verdict.refusal) {
                 (_, None) => Ok(()),
                 (VerdictKind::Retry, Some(refusal)) => Err(Error::unavailable(refusal.detail)),
@@ -138,6 +149,6 @@ impl Client {
     }
 }
 
-fn rows(records: &[UsageRecord]) -> Vec<proto::UsageRow> {
-    records.iter().map(|record| row(record, 0)).collect()
+fn rows(records: &[UsageRecord], properties: &str) -> Vec<proto::UsageRowV2> {
+    records.iter().map(|record| row_with_properties(record, 0, properties)).collect()
 }

@@ -127,7 +127,7 @@ mod tests {
     fn every_call_says_who_may_make_it_and_where_it_stands() {
         // Packed usage, backups, routing, founding and migration are for our own client; usage has paths of its own.
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
-                         SummaryPart EffectPart BillsPart Calendars AgeingPart OpenInvoicesPart RevenuePart \
+                         SummaryPart EffectPart BillsPart Calendars Settings AgeingPart OpenInvoicesPart RevenuePart \
                          LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage \
                          Authorize PauseJobs BooksPart ShowSettlement";
         assert!(CALLS.len() > 40);

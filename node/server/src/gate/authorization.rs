@@ -124,6 +124,7 @@ async fn call_of(
         }
         let (start, end, amount) =
             (record.values.start, record.values.end, record.values.amount.map(|amount| amount.0));
+        let properties = if request.count { share.buffer.properties(record.properties) } else { "" };
         records.push(ExpectedRecord {
             producer,
             id,
@@ -134,6 +135,7 @@ async fn call_of(
             start,
             end,
             amount,
+            properties: properties.to_owned(),
         });
     }
 

@@ -31,7 +31,7 @@ use Confinement::{ByCustomer, Closed, Open};
 const TABLE: [(&str, Confinement, &str); 67] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows Authorizations.Authorize Authorizations.Release"),
-    ("PRBOA", Open, "Usage.Resolve Usage.Calendars TestClock.Show"),
+    ("PRBOA", Open, "Usage.Resolve Usage.Calendars Usage.Settings TestClock.Show"),
     ("PRBOA", Closed, "Usage.ListRefusals"),
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),

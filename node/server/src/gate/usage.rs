@@ -70,7 +70,8 @@ pub async fn restate(
     refuse_foreign(context, caller, &mut rows).await?;
 
     let mut list = TotalList::default();
-    let places: Vec<_> = rows.into_iter().map(|row| row.record.and_then(|record| list.add(record))).collect();
+    let add = |row: Row| row.record.and_then(|record| list.add_with_properties(record, row.properties));
+    let places: Vec<_> = rows.into_iter().map(add).collect();
     let as_of = list.as_of(as_of, context.clock.now()).map_err(ApiError::of_client)?;
     let sent = list.send(&context.client, rows::producer_in(producer)?, as_of, BatchSettings::default()).await;
     let (verdicts, positions) = sent.map_err(ApiError::of_client)?;

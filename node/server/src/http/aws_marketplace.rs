@@ -33,6 +33,7 @@ use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::routing::directory;
 use crate::routing::rows::{self, Row};
+use crate::routing::usage::properties;
 
 const AMZ_JSON: &str = "application/x-amz-json-1.1";
 const TARGET: &str = "AWSMPMeteringService.BatchMeterUsage";
@@ -84,7 +85,7 @@ pub async fn meter(context: &Arc<Context>, caller: &Caller, parts: &Parts, body:
 
     let records = subscribed(context, caller, records).await?;
     let mut positions = Positions::default();
-    let verdicts = count(context, caller, &records, (text.len(), &mut positions)).await?;
+    let verdicts = count(context, caller, (&records, &sent), (text.len(), &mut positions)).await?;
 
     let (mut verdicts, mut results, mut unprocessed) = (verdicts.into_iter(), Vec::new(), Vec::new());
     for (MeteringRecord { sent, .. }, record) in sent.into_iter().zip(records) {
@@ -106,19 +107,21 @@ pub async fn meter(context: &Arc<Context>, caller: &Caller, parts: &Parts, body:
 async fn count(
     context: &Arc<Context>,
     caller: &Caller,
-    records: &[Option<HourlyRecord>],
+    (records, sent): (&[Option<HourlyRecord>], &[MeteringRecord]),
     (bytes, positions): (usize, &mut Positions),
 ) -> Result<Vec<Verdict>, ApiError> {
-    let mut send = async |records: Vec<UsageRecord>| {
-        let row = |record| Row { sequence: 0, record: Ok(record), unless_unique: None, exact_id: None };
-        let rows = Vec::from_iter(records.into_iter().map(row));
+    let mut send = async |rows: Vec<Row>| {
         let (mut rows, buffer) = rows::list_of(&rows).of(rows::producer_in(PRODUCER)?);
         let counted = usage::count_in(context, caller, (&mut rows, buffer), (bytes, true)).await?;
         counted.positions.into_iter().for_each(|position| positions.raise(position));
         Ok::<_, ApiError>(counted.verdicts)
     };
+    let is_archived = properties::are_kept(context);
+    let at_hours = records.iter().zip(sent).filter_map(|(record, sent)| {
+        let ((record, hour), properties) = (record.as_ref()?, is_archived.then(|| sent.properties()));
+        Some(Row::of_record(UsageRecord { start: *hour, ..record.clone() }, properties.unwrap_or_default()))
+    });
     let records = Vec::from_iter(records.iter().flatten());
-    let at_hours = records.iter().map(|(record, hour)| UsageRecord { start: *hour, ..record.clone() });
     let mut verdicts = send(at_hours.collect()).await?;
 
     // Release 0.2.0 counted a record at its exact time. The id is known, so this comparison counts nothing.
@@ -126,7 +129,8 @@ async fn count(
     let is_doubtful = |at: &usize| is_reused(&verdicts[*at]) && records[*at].0.start != records[*at].1;
     let doubtful = Vec::from_iter((0..records.len()).filter(is_doubtful));
     if !doubtful.is_empty() {
-        let again = send(doubtful.iter().map(|at| records[*at].0.clone()).collect()).await?;
+        let again =
+            send(doubtful.iter().map(|at| Row::of_record(records[*at].0.clone(), String::new())).collect()).await?;
         doubtful.into_iter().zip(again).for_each(|(at, verdict)| verdicts[at] = verdict);
     }
     Ok(verdicts)

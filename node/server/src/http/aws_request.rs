@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use reckoner_shard::base::money::Quantity;
+use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -32,6 +33,26 @@ pub struct MeteringRecord {
     pub dimension: String,
     pub quantity: Quantity,
     pub license: Option<String>,
+}
+
+impl MeteringRecord {
+    /// The fields that a usage record lacks, for the usage archive. AWS allows more allocations than fit, and rejecting
+    /// them would lose the usage, so their number then stands for them.
+    pub fn properties(&self) -> String {
+        let field = |name: &str| Some((name.to_owned(), self.sent.get(name).filter(|value| !value.is_null())?.clone()));
+        let mut fields = Map::from_iter(["Timestamp", "LicenseArn", "UsageAllocations"].into_iter().filter_map(field));
+        let json = |fields: &Map<String, Value>| serde_json::to_string(fields).expect("it is plain data");
+        if json(&fields).len() > PROPERTIES_BYTES_MAX
+            && let Some(Value::Array(allocations)) = fields.remove("UsageAllocations")
+        {
+            fields.insert("UsageAllocationsOmitted".to_owned(), allocations.len().into());
+        }
+        // No real ARN is that long.
+        if json(&fields).len() > PROPERTIES_BYTES_MAX {
+            fields.remove("LicenseArn");
+        }
+        json(&fields)
+    }
 }
 
 /// An error that the AWS SDKs raise under the name `kind`.
@@ -87,7 +108,7 @@ fn parse_record(sent: &Value) -> Result<MeteringRecord, Problem> {
     Ok(MeteringRecord { sent: sent.clone(), timestamp, account, dimension, quantity, license })
 }
 
-/// Allocations only tag parts of the quantity, so they are checked and not stored.
+/// Allocations only tag parts of the quantity, so they do not affect the bill.
 fn check_allocations(allocations: &[Value], quantity: Quantity, is_decimal: bool) -> Result<(), Problem> {
     let mut sum = Quantity::ZERO;
     for allocation in allocations {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::response::Response;
-use reckoner_intake::event_parts;
+use reckoner_intake::event_parts::{self, METERS_MAX};
 use reckoner_intake::events::Events;
 use reckoner_intake::records::Records as _;
 use reckoner_sdk::batch::buffer::RecordBuffer;
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
+use reckoner_shard::usage::segment::{BATCH_RECORDS_MAX, PROPERTIES_BYTES_MAX};
 
 use super::problem::Problem;
 use super::verdicts::{BYTES_MAX, Options};
@@ -17,6 +17,7 @@ use super::{body, cloud_events};
 use crate::gate::caller::Caller;
 use crate::gate::usage;
 use crate::routing::context::Context;
+use crate::routing::usage::properties;
 
 /// Counts the events of a request.
 pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: Body) -> Result<Response, Problem> {
@@ -25,9 +26,13 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     let (events, origins) = event_parts::split(cloud_events::read(parts, &text)?, BATCH_RECORDS_MAX);
     usage::admit(caller, events.len())?;
 
+    // Each record of an event with several meters has a copy of its properties.
+    let has_copies = !origins.is_empty() && properties::are_kept(context);
+    let bytes =
+        text.len() + if has_copies { (text.len() * METERS_MAX).min(events.len() * PROPERTIES_BYTES_MAX) } else { 0 };
     let buffer = RecordBuffer::with_capacity(events.len());
     let mut events = Events::new(events, options.is_strict);
-    let mut result = usage::count(context, caller, &mut events, buffer, text.len()).await?;
+    let mut result = usage::count(context, caller, &mut events, buffer, bytes).await?;
     if origins.is_empty() {
         return Ok(options.respond_with(parts, &|at| (events.label(at).1, events.ignored(at)), result));
     }

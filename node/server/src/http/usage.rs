@@ -12,7 +12,7 @@ use reckoner_files::table::decode::table_text;
 use reckoner_files::table::options::encoding_named;
 use reckoner_files::table::source::Source;
 use reckoner_files::usage::PRODUCER;
-use reckoner_files::usage::{RowSink, json_row, table_rows};
+use reckoner_files::usage::{RowAndPropertiesSink, json_row_and_properties, table_rows_and_properties};
 use reckoner_intake::calendars::Calendars;
 use reckoner_intake::records::Records as _;
 use reckoner_intake::rows::{Envelope, RowList, envelope_of};
@@ -34,6 +34,7 @@ use crate::gate::caller::Caller;
 use crate::gate::usage;
 use crate::routing::context::Context;
 use crate::routing::rows::{self, Row};
+use crate::routing::usage::properties;
 
 /// The rows of a request before they are parsed.
 enum RawRows<'b> {
@@ -45,6 +46,7 @@ enum RawRows<'b> {
 pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: Body) -> Result<Response, Problem> {
     let mut options = Options::of(parts, "producer")?;
     options.rows.read.check().map_err(invalid)?;
+    options.rows.read.table.is_archived = properties::are_kept(context);
     let kind = body::media_type(parts, &[JSON, JSON_LINES, CSV, TSV, XLSX])?;
     let (text, table) = match kind {
         JSON | JSON_LINES => (body::read(parts, body, BYTES_MAX).await?, None),
@@ -113,21 +115,24 @@ impl RawRows<'_> {
     }
 
     /// Parses the rows. Returns the columns that were ignored.
-    fn read(&self, options: &ReadOptions, take: RowSink<'_>) -> Result<Vec<String>, ApiError> {
+    fn read(&self, options: &ReadOptions, take: RowAndPropertiesSink<'_>) -> Result<Vec<String>, ApiError> {
         let count = std::cell::Cell::new(0);
-        let take: RowSink<'_> = &mut |id, row| {
+        let take: RowAndPropertiesSink<'_> = &mut |id, row, properties| {
             count.set(count.get() + 1);
-            take(id, row.map_err(|own| Refusal { detail: with_query_hint(own.detail), ..own }));
+            let properties = if options.table.is_archived { properties } else { "" };
+            take(id, row.map_err(|own| Refusal { detail: with_query_hint(own.detail), ..own }), properties);
         };
         let rows = match self {
-            RawRows::Table(text) => return table_rows(text, options, BATCH_RECORDS_MAX + 1, take).map_err(invalid),
+            RawRows::Table(text) => {
+                return table_rows_and_properties(text, options, BATCH_RECORDS_MAX + 1, take).map_err(invalid);
+            }
             RawRows::Json(rows) => rows,
         };
         rows::check_count(rows.len())?;
         let (mappers, mut members) = (RowMapper::all(options), MemberCheck::new(options));
         for row in rows.iter().take_while(|_| count.get() <= BATCH_RECORDS_MAX) {
             members.look_at(row.as_bytes());
-            json_row(row, &mappers, take);
+            json_row_and_properties(row, &mappers, take);
         }
         members.finish().map(|()| Vec::new()).map_err(invalid)
     }
@@ -144,7 +149,7 @@ struct Sender<'s> {
 impl Sender<'_> {
     async fn by_id(&self, parts: &Parts, mut options: Options, raw: &RawRows<'_>) -> Result<Response, Problem> {
         let mut list = RowList::with_capacity(raw.count_hint());
-        let ignored = raw.read(&options.rows.read, &mut |id, row| list.push(id, row))?;
+        let ignored = raw.read(&options.rows.read, &mut |id, row, properties| list.push(id, row, properties))?;
         usage::admit(self.caller, list.count())?;
         self.caller.check_producer(self.producer)?;
 
@@ -170,12 +175,13 @@ impl Sender<'_> {
         numbering: Option<(u64, u64)>,
     ) -> Result<Response, Problem> {
         let (mut labels, mut rows, mut days) = (Vec::new(), Vec::new(), Vec::<BareDays>::new());
-        let ignored = raw.read(&options.rows.read, &mut |id, row| {
+        let ignored = raw.read(&options.rows.read, &mut |id, row, properties| {
             let row = row.and_then(|row| row.record.check().map(|()| row));
             days.push(row.as_ref().map(|row| row.record.days).unwrap_or_default());
             let record = row.map(|row| row.map(|view| UsageRecord { id: String::new(), ..view.to_record() }));
             labels.push(Label { id: id.to_owned(), ignored: Vec::new() });
-            rows.push(Row::new(numbering.map_or(0, |(_, first)| first.saturating_add(rows.len() as u64)), record));
+            let sequence = numbering.map_or(0, |(_, first)| first.saturating_add(rows.len() as u64));
+            rows.push(Row { properties: properties.to_owned(), ..Row::new(sequence, record) });
         })?;
         usage::admit(self.caller, rows.len())?;
 

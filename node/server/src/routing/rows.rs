@@ -9,9 +9,11 @@ use reckoner_intake::rows::RowList;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
-use reckoner_sdk::proto::Position;
+use reckoner_sdk::properties::of_row;
+use reckoner_sdk::proto::{Position, UsageRowV2};
 use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::MaybeText;
+use reckoner_sdk::wire::usage::{record_with_text, split_row};
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -36,15 +38,35 @@ pub struct Row {
     pub unless_unique: Option<Refusal>,
     /// See [`MaybeText::exact_id`].
     pub exact_id: Option<Quantity>,
+    /// Checked, and empty unless an archive keeps them.
+    pub(crate) properties: String,
 }
 
 impl Row {
     pub fn new(sequence: u64, row: Result<MaybeText<UsageRecord>, Refusal>) -> Row {
+        let properties = String::new();
         match row {
             Ok(MaybeText { record, unless_unique, exact_id }) => {
-                Row { sequence, record: Ok(record), unless_unique, exact_id }
+                Row { sequence, record: Ok(record), unless_unique, exact_id, properties }
             }
-            Err(refusal) => Row { sequence, record: Err(refusal), unless_unique: None, exact_id: None },
+            Err(refusal) => Row { sequence, record: Err(refusal), unless_unique: None, exact_id: None, properties },
+        }
+    }
+
+    /// A row with an id that this node has made.
+    pub(crate) fn of_record(record: UsageRecord, properties: String) -> Row {
+        Row { sequence: 0, record: Ok(record), unless_unique: None, exact_id: None, properties }
+    }
+
+    /// A row of a gRPC request.
+    pub(crate) fn of_wire(row: UsageRowV2, is_archived: bool) -> Row {
+        let (row, properties) = split_row(row);
+        match of_row(&properties, &row.quantity, is_archived) {
+            Ok(properties) => {
+                let properties = if is_archived { properties.into_owned() } else { String::new() };
+                Row { properties, ..Row::new(row.sequence, record_with_text(&row)) }
+            }
+            Err(refusal) => Row::new(row.sequence, Err(refusal)),
         }
     }
 }
@@ -115,7 +137,8 @@ pub async fn push(
     batcher.look_up(&accounts.into_iter().cloned().collect::<Vec<_>>()).await.map_err(ApiError::of_client)?;
     for row in rows {
         if let Ok(record) = &row.record {
-            batcher.push_record(Some(row.sequence), record).await.map_err(ApiError::of_client)?;
+            let pushed = batcher.push_record_with_properties(Some(row.sequence), record, &row.properties).await;
+            pushed.map_err(ApiError::of_client)?;
         }
     }
     batcher.flush().await.map_err(ApiError::of_client)?;
@@ -154,10 +177,14 @@ pub fn producer_in(name: &str) -> Result<ProducerId, ApiError> {
 /// Rows as the intake reads them.
 pub fn list_of(rows: &[Row]) -> RowList {
     let mut list = RowList::default();
-    for Row { record, unless_unique, exact_id, .. } in rows {
+    for Row { record, unless_unique, exact_id, properties, .. } in rows {
         let view =
             |own| MaybeText { record: RecordView::of(own), unless_unique: unless_unique.clone(), exact_id: *exact_id };
-        list.push(record.as_ref().map_or("", |own| &own.id), record.as_ref().map(view).map_err(Clone::clone));
+        list.push(
+            record.as_ref().map_or("", |own| &own.id),
+            record.as_ref().map(view).map_err(Clone::clone),
+            properties,
+        );
     }
     list
 }

@@ -126,6 +126,8 @@ pub(super) fn values_of<'r>(group: &Type, row: Option<&'r Row>, values: &mut Vec
 }
 
 impl ValueType {
+    pub const PLAIN: ValueType = ValueType { logical: None, kind: ValueKind::Plain };
+
     fn new(field: &Type, types: &[WriterType]) -> ValueType {
         let logical = field.get_basic_info().logical_type_ref().cloned();
         ValueType { kind: kind_of(field, types.first().unwrap_or(&WriterType::Plain)), logical }

@@ -12,9 +12,11 @@ use parquet::record::Field;
 
 use super::columns::{Column, columns_of, values_of};
 use super::pages::{DAMAGED, for_each_row};
-use super::{folder, writer_schema};
+use super::{folder, properties, writer_schema};
+use crate::columns::PROPERTIES;
 use crate::table::cells::{CONFLICT, Tag};
 use crate::table::csv_spool::{Cell, CsvSpool, format_line};
+use crate::table::options::TableOptions;
 use crate::table::source::Source;
 use crate::table::spool::{COLUMNS_MAX, Spool};
 
@@ -50,9 +52,9 @@ impl FolderFile {
     }
 }
 
-pub(in crate::table) fn to_csv(source: &Source) -> Result<Source, String> {
+pub(in crate::table) fn to_csv(source: &Source, options: &TableOptions) -> Result<Source, String> {
     guarded(|| {
-        let (file, mut header) = (ParquetFile::open(source.clone(), &[])?, Header::default());
+        let (file, mut header) = (ParquetFile::open(source.clone(), &[], options)?, Header::default());
         header.add(&file)?;
         let mut table = TableWriter::new(source, source.length(), header, &file)?;
         table.add(&file, "")?;
@@ -61,7 +63,7 @@ pub(in crate::table) fn to_csv(source: &Source) -> Result<Source, String> {
 }
 
 /// The table of a folder, and the part that each file has in it.
-pub(crate) fn folder_to_csv(path: &Path) -> Result<(Source, Vec<FolderFile>), String> {
+pub(crate) fn folder_to_csv(path: &Path, options: &TableOptions) -> Result<(Source, Vec<FolderFile>), String> {
     let files = folder::data_files(path)?;
     let with_file = |file: &folder::DataFile, read: &mut dyn FnMut(&ParquetFile) -> Result<(), String>| {
         let open = || {
@@ -69,7 +71,7 @@ pub(crate) fn folder_to_csv(path: &Path) -> Result<(Source, Vec<FolderFile>), St
             if source.beginning(4).map_err(|error| error.to_string())? != b"PAR1" {
                 return Err("this is not a Parquet file; move it out of the folder, or read it on its own".to_owned());
             }
-            read(&ParquetFile::open(source, &file.partitions)?)
+            read(&ParquetFile::open(source, &file.partitions, options)?)
         };
         guarded(open).map_err(|why| format!("{}: {why}", file.name))
     };
@@ -102,10 +104,12 @@ struct ParquetFile {
     columns: Arc<[Column]>,
     /// Only those that the file does not store as columns.
     partitions: Vec<(String, String)>,
+    /// The position of a struct or map that is also written as JSON.
+    properties: Option<usize>,
 }
 
 impl ParquetFile {
-    fn open(source: Source, partitions: &[(String, String)]) -> Result<ParquetFile, String> {
+    fn open(source: Source, partitions: &[(String, String)], options: &TableOptions) -> Result<ParquetFile, String> {
         // A file may take far more memory than a node can give to a request.
         let file = source.file().ok_or("Parquet is not accepted over HTTP; send CSV, or use 'reckoner usage push'")?;
         let file = Arc::new(file.try_clone().map_err(|error| error.to_string())?);
@@ -116,15 +120,19 @@ impl ParquetFile {
         let columns: Arc<[Column]> = columns_of(metadata.file_metadata().schema(), &writer).into();
         let is_stored = |key: &str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(key));
         let partitions = partitions.iter().filter(|(key, _)| !is_stored(key)).cloned().collect();
-        Ok(ParquetFile { source, file, metadata, columns, partitions })
+        let properties = properties::position_in(metadata.file_metadata().schema()).filter(|_| options.is_archived);
+        Ok(ParquetFile { source, file, metadata, columns, partitions, properties })
     }
 
-    /// Calls `take` with one value for each column.
-    fn for_each_row(&self, mut take: impl FnMut(&[&Field]) -> Result<(), String>) -> Result<(), String> {
+    /// Calls `take` with one value for each column, and with the row's properties.
+    fn for_each_row(
+        &self,
+        mut take: impl FnMut(&[&Field], Option<&Field>) -> Result<(), String>,
+    ) -> Result<(), String> {
         for_each_row(&self.source, &self.file, &self.metadata, &mut |row| {
             let mut values = Vec::with_capacity(self.columns.len());
             values_of(self.metadata.file_metadata().schema(), Some(row), &mut values);
-            take(&values)
+            take(&values, self.properties.and_then(|at| row.get_column_iter().nth(at)).map(|(_, value)| value))
         })
     }
 
@@ -154,7 +162,9 @@ struct Header {
 impl Header {
     fn add(&mut self, file: &ParquetFile) -> Result<(), String> {
         let columns = file.columns.iter().map(|column| (&column.name, column.keys.is_some()));
-        for (name, is_map) in columns.chain(file.partitions.iter().map(|(key, _)| (key, false))) {
+        let properties = file.properties.map(|_| PROPERTIES.to_owned());
+        let others = file.partitions.iter().map(|(key, _)| key).chain(&properties);
+        for (name, is_map) in columns.chain(others.map(|name| (name, false))) {
             if !self.maps.contains_key(name) && !self.plain.contains(name) {
                 self.names.push(name.clone());
             }
@@ -166,7 +176,7 @@ impl Header {
         if file.columns.iter().all(|column| column.keys.is_none()) {
             return Ok(());
         }
-        file.for_each_row(|values| {
+        file.for_each_row(|values, _| {
             for (column, value) in file.columns.iter().zip(values).filter(|(column, _)| column.keys.is_some()) {
                 let keys = self.maps.get_mut(&column.name).expect("every map was added above");
                 for (key, _) in entries(column, value) {
@@ -225,8 +235,8 @@ impl<'s> TableWriter<'s> {
         hasher.update(header.as_bytes());
 
         let (start, mut rows) = (self.csv.length(), 0);
-        file.for_each_row(|values| {
-            self.add_row(file, values)?;
+        file.for_each_row(|values, properties| {
+            self.add_row(file, values, properties)?;
             hasher.update(self.csv.identity_line.as_bytes());
             rows += 1;
             Ok(())
@@ -244,7 +254,7 @@ impl<'s> TableWriter<'s> {
         Ok(())
     }
 
-    fn add_row(&mut self, file: &ParquetFile, values: &[&Field]) -> Result<(), String> {
+    fn add_row(&mut self, file: &ParquetFile, values: &[&Field], properties: Option<&Field>) -> Result<(), String> {
         let position =
             |name: &str| self.positions.get(name).copied().ok_or("the file changed while it was read; try again");
         let (mut cells, mut stored) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
@@ -258,7 +268,7 @@ impl<'s> TableWriter<'s> {
                     let cell = cell.map(|cell| cell.tagged(Tag::MapValue));
                     cells.extend(Some(position(&format!("{}.{}", column.name, key.text.trim()))?).zip(cell));
                 }
-            } else {
+            } else if properties.is_none() || column.name != PROPERTIES {
                 cells.push((position(&column.name)?, Cell::unsupported("MAP with too many keys")));
             }
             stored.push((at, stored_cell));
@@ -266,6 +276,9 @@ impl<'s> TableWriter<'s> {
         for (at, (key, value)) in (file.columns.len()..).zip(&file.partitions) {
             cells.push((position(key)?, Cell::text(value)));
             stored.push((at, Cell::text(value)));
+        }
+        if let Some(properties) = properties {
+            cells.push((position(PROPERTIES)?, Cell::text(properties::json_of(properties))));
         }
 
         cells.sort_by_key(|(at, _)| *at);

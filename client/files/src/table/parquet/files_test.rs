@@ -16,6 +16,7 @@ use crate::rows::options::ReadOptions;
 use crate::table::options::TableOptions;
 use crate::table::roles_test::values;
 use crate::usage::UsageReader;
+use crate::usage_test::properties_in;
 
 /// The values of one physical column, none of them null.
 pub(super) enum Values {
@@ -242,4 +243,32 @@ fn a_folder_that_could_count_wrongly_is_rejected() {
     std::os::unix::fs::symlink("day=1", folder.path().join("latest")).unwrap();
     assert!(open(folder.path()).unwrap_err().contains("appear twice"));
     assert!(Input::open(folder.path()).unwrap_err().to_string().contains("it is a directory"));
+}
+
+#[test]
+fn a_struct_or_a_map_of_properties_becomes_an_object_and_the_file_keeps_its_identity() {
+    let list = "optional group tags (LIST) { repeated group list { optional binary element (STRING); } }";
+    let of_struct = format!("optional group properties {{ optional int64 n; optional binary s (STRING); {list} }}");
+    let of_map = MAP.replace("attributes", "properties");
+    for (field, values, expected) in [
+        (
+            &*of_struct,
+            vec![Values::Longs(vec![7]), texts(["7"]), texts(["a\"\n"])],
+            r#"{"n":7,"s":"7","tags":["a\"\n"]}"#,
+        ),
+        (&of_map, vec![texts(["user"]), texts(["ann"])], r#"{"user":"ann"}"#),
+        ("optional binary properties (JSON);", vec![texts([r#"{"a":1.50}"#])], r#"{"a":1.50}"#),
+    ] {
+        let columns = Vec::from_iter([Values::Longs(vec![1])].into_iter().chain(values));
+        let bytes = write(&format!("required int64 quantity; {field}"), &columns, |plain| plain);
+        assert_eq!(properties_in(&bytes, &[], true), [expected]);
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, &bytes).unwrap();
+        let [archived, plain] = [true, false].map(|is_archived| {
+            let options = TableOptions { is_archived, ..TableOptions::default() };
+            OpenInput::new(file.path()).unwrap().read_table(&options).unwrap().digest().unwrap()
+        });
+        assert_eq!(archived, plain);
+    }
 }

@@ -4,6 +4,7 @@ mod columns;
 pub(crate) mod convert;
 mod folder;
 mod pages;
+mod properties;
 mod writer_schema;
 
 #[cfg(test)]

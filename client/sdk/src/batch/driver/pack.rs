@@ -69,6 +69,9 @@ impl Driver {
                 amount: extra.and_then(|extra| extra.amount),
                 corrects: extra.map_or(&[], |extra| extra.corrects.as_bytes()),
             });
+            if let Some(extra) = extra {
+                writer.set_properties(extra.properties.as_bytes());
+            }
 
             // Only definitions, ids and extras make a record large enough to matter within a segment.
             if (!definitions.is_empty() || self.shared.epoch.is_none() || record.has_extra)

@@ -7,7 +7,6 @@ use reckoner_sdk::proto::{
     AuthorizeReply, AuthorizeRequest, CycleTotalsReply, CycleTotalsRequest, ReleaseAuthorizationReply,
     ReleaseAuthorizationRequest,
 };
-use reckoner_sdk::wire::usage::record_with_text;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::machine::authorization::call::{TIME_TOLERANCE, TTL_SECONDS_MAX};
 use reckoner_shard::machine::authorization::change::{HoldAction, HoldChange};
@@ -24,7 +23,7 @@ use crate::gate::usage::unknown_account;
 use crate::routing::context::Context;
 use crate::routing::rows::{self, Row};
 use crate::routing::shard_client;
-use crate::routing::usage::routes;
+use crate::routing::usage::{properties, routes};
 
 pub struct AuthorizationsService(pub Arc<Context>);
 
@@ -32,7 +31,8 @@ impl Authorizations for AuthorizationsService {
     async fn authorize(&self, request: Request<AuthorizeRequest>) -> Result<Response<AuthorizeReply>, Status> {
         let (caller, request) = caller::split(request)?;
         rows::check_count(request.rows.len()).map_err(ApiError::from)?;
-        let rows = Vec::from_iter(request.rows.iter().map(|row| Row::new(0, record_with_text(row))));
+        let is_archived = properties::are_kept(&self.0);
+        let rows = Vec::from_iter(request.rows.iter().map(|row| Row::of_wire(row.clone(), is_archived)));
         let producer = rows::producer_in(if rows.is_empty() { "unused" } else { &request.producer })?;
         let ((mut records, buffer), bytes) = (rows::list_of(&rows).of(producer), prost::Message::encoded_len(&request));
         Ok(Response::new(authorize(&self.0, &caller, &request, (&mut records, buffer, bytes)).await?))

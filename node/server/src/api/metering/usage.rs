@@ -1,6 +1,7 @@
 //! The usage service: packed batches, rows, producers, counters.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -10,14 +11,13 @@ use reckoner_sdk::proto::push_reply::Result as Pushed;
 use reckoner_sdk::proto::rpc::usage::Usage;
 use reckoner_sdk::proto::{
     CalendarsReply, CalendarsRequest, FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply,
-    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest,
-    UsageRow,
+    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequestV2, ResolveReply, ResolveRequest,
+    UsageSettingsReply, UsageSettingsRequest,
 };
-use reckoner_sdk::wire::usage::{RowVerdicts, record_with_text};
+use reckoner_sdk::wire::usage::RowVerdicts;
 use reckoner_shard::base::id::{ProducerId, ShardId};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Batch;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -28,16 +28,20 @@ use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller, CallerKind};
 use crate::gate::usage;
+use crate::peers::calls;
 use crate::routing::calendars;
 use crate::routing::context::Context;
 use crate::routing::rows::Row;
-use crate::routing::usage::batch;
 pub use crate::routing::usage::batch::CONFIRM_MAX;
+use crate::routing::usage::{batch, properties};
 use crate::routing::{epochs, shard_client};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.
 const BATCHES_IN_FLIGHT: usize = 16;
+
+/// Usage must flow while the metadata group is down, so a producer then gets the settings that this node knows.
+const SETTINGS_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The service of usage.
 pub struct UsageService(pub Arc<Context>);
@@ -54,6 +58,9 @@ async fn push(
         read.segments.iter().try_for_each(|segment| caller.check_producer(segment.producer))?;
         caller.take_records(u32::try_from(read.records).unwrap_or(u32::MAX))
     };
+    // Another node has checked the properties that it forwards, and may know a newer setting.
+    let batch = if caller.kind == CallerKind::Node { batch } else { properties::admit(&context, batch)? };
+
     // A node that forwards records with ids names each series in full every time.
     let sender = batch::Sender::Remote { check: &check, is_brief: caller.kind == CallerKind::Node };
     let (applied, _) = batch::count(&context, shard, &batch, sender).await?;
@@ -96,12 +103,14 @@ impl Usage for UsageService {
         }))
     }
 
-    async fn push_rows(&self, request: Request<PushRowsRequest>) -> Result<Response<PushRowsReply>, Status> {
+    async fn push_rows_v2(&self, request: Request<PushRowsRequestV2>) -> Result<Response<PushRowsReply>, Status> {
         let (caller, request) = caller::split(request)?;
         usage::admit(&caller, request.rows.len())?;
-        let identify = |own| if request.epoch.is_some() { UsageRecord { id: String::new(), ..own } } else { own };
-        let row = |row: &UsageRow| Row::new(row.sequence, record_with_text(row).map(|own| own.map(identify)));
-        let (rows, bytes) = (request.rows.iter().map(row).collect(), prost::Message::encoded_len(&request));
+        let (bytes, is_archived) = (prost::Message::encoded_len(&request), properties::are_kept(&self.0));
+        let mut rows = Vec::from_iter(request.rows.into_iter().map(|row| Row::of_wire(row, is_archived)));
+        if request.epoch.is_some() {
+            rows.iter_mut().flat_map(|row| &mut row.record).for_each(|record| record.id.clear());
+        }
         let (verdicts, positions) =
             usage::push(&self.0, &caller, (&request.producer, request.epoch), rows, bytes).await?;
         let mut ranges = RowVerdicts::default();
@@ -147,6 +156,11 @@ impl Usage for UsageService {
     ) -> Result<Response<ListRefusalsReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(refusals::list(&self.0, &caller, request).await))
+    }
+
+    async fn settings(&self, _: Request<UsageSettingsRequest>) -> Result<Response<UsageSettingsReply>, Status> {
+        let _ = tokio::time::timeout(SETTINGS_PATIENCE, calls::latest_map(&self.0)).await;
+        Ok(Response::new(UsageSettingsReply { keeps_properties: properties::are_kept(&self.0) }))
     }
 
     async fn calendars(&self, request: Request<CalendarsRequest>) -> Result<Response<CalendarsReply>, Status> {

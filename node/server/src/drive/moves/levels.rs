@@ -23,10 +23,7 @@ const CARRY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Carries records, and lets those be forgotten that need not come again.
 pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord>) {
-    let rows: Vec<Row> = records
-        .iter()
-        .map(|own| Row { sequence: 0, record: Ok((*own.record).clone()), unless_unique: None, exact_id: None })
-        .collect();
+    let rows: Vec<Row> = records.iter().map(|level| Row::of_record((*level.record).clone(), String::new())).collect();
     let verdicts = match timeout(CARRY_TIMEOUT, rows::push(&context, PRODUCER, None, &rows)).await {
         Ok(Ok((verdicts, _))) => verdicts,
         Ok(Err(error)) => {

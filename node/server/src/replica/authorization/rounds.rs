@@ -35,6 +35,9 @@ use crate::replica::shard::Shard;
 /// The calls of one log entry. Screening them keeps the shard busy for less than a millisecond.
 pub const ENTRY_CALLS_MAX: usize = 256;
 
+/// A call takes the room of one more call for so many bytes of properties, so that an entry has about 2 MiB of them.
+const PROPERTY_BYTES_PER_CALL: usize = 8 << 10;
+
 /// Other tasks get a turn after so many customers are rated.
 const CUSTOMERS_PER_YIELD: usize = 32;
 
@@ -69,6 +72,20 @@ struct Round {
 /// The screened calls and their time, with a view unless the customer's headroom covers them.
 type Input = Result<(ScreenedRound, Timestamp, Option<Box<View>>), Refusal>;
 type Proposal = Result<RoundResult<Vec<AllowanceRow>>, Refusal>;
+
+/// The room that a call takes among [`ENTRY_CALLS_MAX`].
+fn weight(call: &AuthorizationCall) -> usize {
+    let bytes: usize = call.records.iter().map(|record| record.properties.len()).sum();
+    bytes.div_ceil(PROPERTY_BYTES_PER_CALL).max(1)
+}
+
+/// Takes calls until they fill a log entry.
+pub fn take_entry(calls: &mut impl Iterator<Item = WaitingCall>) -> impl Iterator<Item = WaitingCall> {
+    let mut taken = 0;
+    std::iter::from_fn(move || {
+        (taken < ENTRY_CALLS_MAX).then(|| calls.next()).flatten().inspect(|(call, _)| taken += weight(call))
+    })
+}
 
 /// A refusal that makes the caller's node try again.
 pub fn retry(why: impl ToString) -> Refusal {
@@ -105,17 +122,18 @@ impl Leader {
         let mut queues = self.queues.0.lock();
         for key in customers {
             let Some(queue) = queues.get_mut(&key) else { continue };
-            let waiting = std::iter::from_fn(|| queue.pop_front()).filter(|(_, sender)| !sender.is_closed());
-            let (calls, senders): (Vec<_>, Vec<_>) = waiting.take(ENTRY_CALLS_MAX).unzip();
+            let mut waiting = std::iter::from_fn(|| queue.pop_front()).filter(|(_, sender)| !sender.is_closed());
+            let (calls, senders): (Vec<_>, Vec<_>) = take_entry(&mut waiting).unzip();
             if calls.is_empty() {
                 queues.remove(&key);
                 continue;
             }
-            if calls.len() > room {
+            let needed = calls.iter().map(weight).sum();
+            if needed > room {
                 entries.push(Vec::new());
                 room = ENTRY_CALLS_MAX;
             }
-            room -= calls.len();
+            room = room.saturating_sub(needed);
             let round = Round { queues: self.queues.clone(), key, calls: calls.into(), senders, is_over: false };
             entries.last_mut().expect("an entry has room").push(round);
         }

@@ -19,7 +19,7 @@ use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{AuthorizationAnswer, AuthorizationAnswers, AuthorizationCalls};
 use crate::peers::calls::{CALL_TIMEOUT, channel};
-use crate::replica::authorization::rounds::{Answer, ENTRY_CALLS_MAX, Leader, WaitingCall, retry};
+use crate::replica::authorization::rounds::{Answer, Leader, WaitingCall, retry, take_entry};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
 
@@ -88,8 +88,7 @@ fn submit(context: &Arc<Context>, id: ShardId, calls: impl Iterator<Item = Waiti
     };
     let (Some(address), mut calls) = (address.filter(|_| may_forward), calls.peekable()) else { return };
     while calls.peek().is_some() {
-        let (context, address, some) =
-            (context.clone(), address.clone(), Vec::from_iter(calls.by_ref().take(ENTRY_CALLS_MAX)));
+        let (context, address, some) = (context.clone(), address.clone(), Vec::from_iter(take_entry(&mut calls)));
         task::spawn(async move {
             let encoded = AuthorizationCall::encode_all(&Vec::from_iter(some.iter().map(|(call, _)| call)));
             let request = AuthorizationCalls { shard: id.0, calls: encoded.into(), may_forward: !has_replica };

@@ -23,9 +23,8 @@ use reckoner_shard::pricing::document::Aggregation;
 use reckoner_shard::usage::series::Dimensions;
 use tokio::time::{Instant, sleep};
 
-use super::dispatch;
 use super::route_cache::Route;
-use super::routes;
+use super::{dispatch, properties, routes};
 use crate::base::error::ApiError;
 use crate::base::refused_records::OF_BATCH_MAX;
 use crate::peers::calls;
@@ -220,18 +219,24 @@ impl<'a> Intake<'a> {
         while !positions.is_empty() {
             let routes = self.look_up(&mut positions, fresh).await?;
             let (mut doubtful, mut provisional, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
+            let is_recording = properties::are_kept(self.context);
+            self.records.keep_properties(is_recording);
+
+            // A newer catalogue can take the meter of an event with oversized properties out of the archive.
+            let is_doubtful =
+                |refusal: &Refusal| depends_on_route(refusal) || is_recording && refusal.reason == Reason::InvalidValue;
             let mut buffer = std::mem::take(Arc::make_mut(&mut self.buffer));
             for (at, route) in positions.into_iter().zip(routes) {
                 match self.route_one(at, route.as_deref(), &mut buffer) {
                     Ok(Some((record, Some(catalogue)))) if !fresh => provisional.push((record, catalogue)),
                     Ok(Some((record, _))) => self.ready.push(record),
                     Ok(None) => waiting.push(at),
-                    Err(refusal) if !fresh && depends_on_route(&refusal) => doubtful.push(at),
+                    Err(refusal) if !fresh && is_doubtful(&refusal) => doubtful.push(at),
                     Err(refusal) => self.reject(at, refusal),
                 }
             }
             *Arc::make_mut(&mut self.buffer) = buffer;
-            self.confirm(provisional, &mut doubtful).await;
+            self.confirm(provisional, is_recording, &mut doubtful).await;
             if !waiting.is_empty() {
                 self.look_up_exact_ids().await?;
             }
@@ -257,9 +262,16 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
-    /// Accepts the records whose catalogues are the newest. One question to the metadata group covers them all.
-    async fn confirm(&mut self, provisional: Vec<(RoutedRecord, Arc<Catalogue>)>, doubtful: &mut Vec<u32>) {
+    /// Accepts the records that were read under the newest catalogue and archive setting. One question to the metadata
+    /// group covers them all.
+    async fn confirm(
+        &mut self,
+        provisional: Vec<(RoutedRecord, Arc<Catalogue>)>,
+        is_recording: bool,
+        doubtful: &mut Vec<u32>,
+    ) {
         let is_current = !provisional.is_empty() && calls::latest_map(self.context).await.is_ok();
+        let is_current = is_current && is_recording == properties::are_kept(self.context);
         let mut newest = BTreeMap::new();
         for (record, catalogue) in provisional {
             let is_newest = || is_current && routes::is_newest(self.context, &catalogue);

@@ -5,6 +5,7 @@ pub mod batch;
 mod dispatch;
 pub mod grouping;
 pub mod intake;
+pub(crate) mod properties;
 pub mod route_cache;
 pub(crate) mod routes;
 mod sealed_ids;

@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, ValueEnum};
@@ -15,7 +15,7 @@ use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::proto::{CustomerRow, ImportRequest};
+use reckoner_client::proto::{CustomerRow, ImportRequest, SetArchiveRequest};
 use reckoner_node::base::clock::{Clock as _, SystemClock};
 use reckoner_node::local;
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
@@ -35,6 +35,9 @@ effective: 2024-09
 meters: [{ id: tokens, service: llm, usage_type: tokens, scale: 0 }]
 skus: [{ id: tokens, match: { service: llm }, unit: tokens, rate: "0.000002" }]
 "#;
+
+const HEADER: &str = "id,account,service,usage_type,operation,quantity,start\n";
+const HEADER_WITH_PROPERTIES: &str = "id,account,service,usage_type,operation,quantity,start,properties\n";
 
 /// Customers of one import call.
 const IMPORT_ROWS: usize = 10_000;
@@ -72,6 +75,12 @@ pub struct Options {
     /// Kill and restart the nodes before the first batch is sent again
     #[arg(long)]
     pub restart: bool,
+    /// Give each event five properties
+    #[arg(long)]
+    pub properties: bool,
+    /// Keep the events in a usage archive in a temporary folder, and include the cost of publishing them all
+    #[arg(long)]
+    pub archive: bool,
 }
 
 /// Runs the scenario and prints one line of JSON.
@@ -85,8 +94,18 @@ pub async fn run(options: &Options) -> Result<()> {
     let batches = options.events / options.batch;
     let events = batches * options.batch;
     let expected = json!({ "accepted": options.batch });
-    let (seconds, cpu) =
+    if options.archive {
+        let mut request = SetArchiveRequest::default();
+        request.location = folder.path().join("archive").display().to_string();
+        client.set_archive(request).await?;
+    }
+    let before = cpu_seconds(&nodes);
+    let (seconds, mut cpu) =
         measure(&nodes, options.connections, batches, &|at| workload.request(at, 0), &expected).await?;
+    if options.archive {
+        publish_all(&client, events).await?;
+        cpu = cpu_seconds(&nodes) - before;
+    }
     let mut report = json!({
         "events": events,
         "events_a_second": (events as f64 / seconds).round(),
@@ -115,6 +134,22 @@ pub async fn run(options: &Options) -> Result<()> {
     ensure!(counted == events + options.batch, "{} events were sent and {counted} are counted", events + options.batch);
     println!("{report}");
     Ok(())
+}
+
+/// Stops the archive, which makes the shards publish their waiting rows, and checks that each event has a row.
+async fn publish_all(client: &Client, events: u64) -> Result<()> {
+    let (mut status, begun) = (client.stop_archive(Default::default()).await?, Instant::now());
+    while status.waiting_rows > 0 {
+        ensure!(begun.elapsed() < RETURN_MAX, "rows are still waiting: {status:?}");
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        status = client.show_archive(Default::default()).await?;
+    }
+    ensure!(status.published_rows == events, "{events} events were sent and {} are archived", status.published_rows);
+    Ok(())
+}
+
+fn cpu_seconds(nodes: &[Process]) -> f64 {
+    nodes.iter().filter_map(|node| process::cpu_seconds(node.pid())).sum()
 }
 
 /// Starts a cluster with a process for each node.
@@ -154,20 +189,15 @@ struct Workload<'o> {
 impl Workload<'_> {
     /// The request with this number. Another `salt` gives other events of the same time.
     fn request(&self, number: u64, salt: u64) -> String {
-        let Options { format, events, batch, customers, .. } = *self.options;
+        let Options { format, events, batch, customers, properties, .. } = *self.options;
         let mut random = SmallRng::seed_from_u64(number * 2 + salt);
         let time = Timestamp(self.begin.0 + (86_400 * number * batch / events) as i64 * SECOND).to_string();
         let (path, kind, head, separator, tail) = match format {
             Format::Cloudevents if batch == 1 => ("events?", "application/cloudevents+json", "", "", ""),
             Format::Cloudevents => ("events?", "application/cloudevents-batch+json", "[", ",", "]"),
             Format::Json => ("usage?", "application/json", r#"{"producer":"gateway","rows":["#, ",", "]}"),
-            Format::Csv => (
-                "usage?producer=gateway&",
-                "text/csv",
-                "id,account,service,usage_type,operation,quantity,start\n",
-                "\n",
-                "\n",
-            ),
+            Format::Csv if properties => ("usage?producer=gateway&", "text/csv", HEADER_WITH_PROPERTIES, "\n", "\n"),
+            Format::Csv => ("usage?producer=gateway&", "text/csv", HEADER, "\n", "\n"),
         };
 
         let mut body = String::from(head);
@@ -176,16 +206,17 @@ impl Workload<'_> {
             let customer = f64::from(customers).powf(random.random()) as u32 - 1;
             let (quantity, model) = (random.random_range(1..4_000), random.random_range(0..3));
             body.push_str(if at == 0 { "" } else { separator });
+            let more = if properties { properties_of(format, &mut random) } else { String::new() };
             let written = match format {
                 Format::Cloudevents => write!(
                     body,
-                    r#"{{"specversion":"1.0","source":"gateway","id":"{id}","type":"tokens","subject":"c{customer}","time":"{time}","data":{{"quantity":{quantity},"operation":"model-{model}"}}}}"#
+                    r#"{{"specversion":"1.0","source":"gateway","id":"{id}","type":"tokens","subject":"c{customer}","time":"{time}","data":{{"quantity":{quantity},"operation":"model-{model}"{more}}}}}"#
                 ),
                 Format::Json => write!(
                     body,
-                    r#"{{"id":"{id}","account":"c{customer}","service":"llm","usage_type":"tokens","operation":"model-{model}","quantity":{quantity},"start":"{time}"}}"#
+                    r#"{{"id":"{id}","account":"c{customer}","service":"llm","usage_type":"tokens","operation":"model-{model}","quantity":{quantity},"start":"{time}"{more}}}"#
                 ),
-                Format::Csv => write!(body, "{id},c{customer},llm,tokens,model-{model},{quantity},{time}"),
+                Format::Csv => write!(body, "{id},c{customer},llm,tokens,model-{model},{quantity},{time}{more}"),
             };
             written.expect("a string takes any text");
         }
@@ -194,6 +225,20 @@ impl Workload<'_> {
             "POST /v1/{path}verdicts=problems HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer {token}\r\n\
              content-type: {kind}\r\ncontent-length: {length}\r\n\r\n{body}{tail}"
         )
+    }
+}
+
+/// Five properties of about 80 bytes, as the text that follows an event's other fields.
+fn properties_of(format: Format, random: &mut SmallRng) -> String {
+    let (user, latency) = (random.random_range(0..100_000), random.random_range(5..3_000));
+    let (build, is_cached) = (random.random_range(40..44), random.random_bool(0.3));
+    let path = ["chat", "embed", "batch"][random.random_range(0..3)];
+    let members =
+        format!(r#""user":"u{user}","path":"/v1/{path}","build":{build},"latency_ms":{latency},"cached":{is_cached}"#);
+    match format {
+        Format::Cloudevents => format!(",{members}"),
+        Format::Json => format!(r#","properties":{{{members}}}"#),
+        Format::Csv => format!(",\"{{{}}}\"", members.replace('"', "\"\"")),
     }
 }
 
@@ -219,7 +264,7 @@ pub(super) async fn measure_each(
     request: &dyn Fn(u64) -> String,
     is_right: &dyn Fn(&str) -> bool,
 ) -> Result<(f64, f64, Histogram<u64>)> {
-    let cpu = || nodes.iter().filter_map(|node| process::cpu_seconds(node.pid())).sum::<f64>();
+    let cpu = || cpu_seconds(nodes);
     let connection = |(first, node): (u64, &Process)| {
         let address = node.address.clone();
         async move {

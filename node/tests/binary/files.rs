@@ -1,5 +1,6 @@
 //! Usage files against a node: growing files, changed mappings, customers' days, restated totals and pasted commands.
 
+use reckoner_files::archive::read_rows;
 use serde_json::{Value, json};
 
 use super::{Server, VerbResult, program};
@@ -61,6 +62,36 @@ impl Shop {
         let counter = |own: &Value| format!("{} {}", own["meter"], own["quantity"]).replace('"', "");
         usage["counters"].as_array().unwrap().iter().map(counter).collect::<Vec<_>>().join(", ")
     }
+}
+
+#[test]
+fn a_file_brings_its_properties_to_the_archive_and_counts_once_whatever_is_said_about_them() {
+    let shop = Shop::open();
+    let (old, by_line) = ("start,quantity,properties\n2024-09-02,1,red\n", "--set usage_type=input --producer p");
+    assert_eq!(shop.outcome(old, by_line), json!([1, 0, []]), "without an archive, the column is ignored");
+
+    let archive = shop.folder.path().join("archive");
+    shop.server.good(&["archive", "set", archive.to_str().unwrap()]);
+    assert_eq!(shop.outcome(old, &format!("{by_line} --set properties=")), json!([0, 1, []]));
+    let table = format!(
+        "id,start,quantity,properties\na,2024-09-02,2,\"{{\"\"n\"\":[1.50]}}\"\nb,2024-09-02,4,red\n\
+         c,2024-09-02,8,\"{{\"\"n\"\":\"\"{}\"\"}}\"\n",
+        "x".repeat(4_089)
+    );
+    let [rehearsed, pushed] = ["--dry-run", ""].map(|flag| {
+        let report = shop.push(&table, &format!("--set usage_type=input {flag}")).stdout;
+        serde_json::from_str::<Value>(&report).unwrap()["problems"].clone()
+    });
+    assert!(pushed.to_string().contains("4097 bytes") && pushed.to_string().contains("'red'"), "{pushed}");
+    assert_eq!((rehearsed, shop.counted("2024-09")), (pushed, "input 3".to_owned()));
+
+    shop.server.good(&["archive", "stop"]);
+    let mut found = Vec::new();
+    for file in std::fs::read_dir(archive.join("cycle=2024-09")).unwrap() {
+        let bytes = std::fs::read(file.unwrap().path()).unwrap().into();
+        read_rows(&bytes, "2024-09".parse().unwrap(), |row| found.push(row.properties.map(str::to_owned))).unwrap();
+    }
+    assert_eq!(found, [Some(r#"{"n":[1.50]}"#.to_owned())]);
 }
 
 #[test]

@@ -12,3 +12,5 @@ mod sealed_ids;
 
 #[cfg(test)]
 mod exact_ids_test;
+#[cfg(test)]
+mod properties_test;

@@ -9,8 +9,7 @@ use crate::routing::context::Context;
 
 /// Whether a usage archive is recording, as far as this node knows.
 pub(crate) fn are_kept(context: &Context) -> bool {
-    let _ = context;
-    false
+    context.meta.state().usage_archive().is_some_and(|setting| setting.is_recording)
 }
 
 /// Checks the properties in a client's batch. Returns the batch without them if no archive would keep them.

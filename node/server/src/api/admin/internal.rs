@@ -322,6 +322,8 @@ impl Internal for InternalService {
         &self,
         request: Request<CheckArchiveRequest>,
     ) -> Result<Response<CheckArchiveReply>, Status> {
+        // A node that lags behind the setting would drop properties.
+        calls::latest_map(&self.0).await?;
         let problem = location::check_candidate(&self.0, &request.get_ref().location).await.err().unwrap_or_default();
         Ok(Response::new(CheckArchiveReply { problem }))
     }

@@ -81,8 +81,12 @@ pub(crate) async fn set(context: &Arc<Context>, request: &SetArchiveRequest) -> 
     if is_new_location {
         claim(context, &after.location, before.is_some()).await?;
     }
-    check_on_nodes(context, &after.location).await?;
+    let target = after.location.clone();
+    check_on_nodes(context, &target).await?;
     let is_changed = commit(context, before, after, &outboxes).await?;
+
+    // Each node that answers has learnt the setting, and keeps properties from then on.
+    let _ = check_on_nodes(context, &target).await;
     Ok(SettingChange { is_changed, warning })
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use parquet::basic::{Compression, Encoding};
 use parquet::column::writer::ColumnWriter;
-use parquet::data_type::ByteArray;
+use parquet::data_type::{ByteArray, ByteArrayType};
 use parquet::file::metadata::{ParquetMetaDataReader, ParquetMetaDataWriter};
-use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion};
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder, WriterVersion};
 use parquet::file::writer::SerializedFileWriter;
 
 use crate::input::{Input, OpenInput};
@@ -158,6 +158,57 @@ fn a_count_within_a_page_is_checked_before_it_is_allocated() {
     let (old, new) =
         (b"\x15\x1C\x15\x1C\x4C\x15\x02", b"\x15\x14\x15\x14\x4C\x15\xFE\xFF\xFF\xFF\x0F\x15\x00\x12\x00\x00");
     assert!(replaced(bytes, old, new).contains("2 GiB of memory"));
+}
+
+/// A file whose column has the same text many times: in as many rows, or in one list.
+fn repeated_text(field: &str, text: &[u8], count: usize, encoding: Option<Encoding>) -> Vec<u8> {
+    let schema = Arc::new(parquet::schema::parser::parse_message_type(&format!("message m {{ {field} }}")).unwrap());
+    let properties = WriterProperties::builder()
+        .set_statistics_enabled(EnabledStatistics::None)
+        .set_dictionary_page_size_limit(usize::MAX)
+        .set_data_page_size_limit(usize::MAX)
+        .set_dictionary_enabled(encoding.is_none())
+        .set_encoding(encoding.unwrap_or(Encoding::PLAIN));
+    let mut writer = SerializedFileWriter::new(Vec::new(), schema, Arc::new(properties.build())).unwrap();
+    let is_list = writer.schema_descr().column(0).max_rep_level() > 0;
+    let repeated = Vec::from_iter((0..count).map(|at| i16::from(is_list && at > 0)));
+    let mut group = writer.next_row_group().unwrap();
+    let mut column = group.next_column().unwrap().unwrap();
+    let texts = vec![ByteArray::from(text.to_vec()); count];
+    column.typed::<ByteArrayType>().write_batch(&texts, Some(&vec![1; count]), Some(&repeated)).unwrap();
+    column.close().unwrap();
+    group.close().unwrap();
+    writer.into_inner().unwrap()
+}
+
+#[test]
+fn a_repeated_text_counts_each_time_before_it_is_copied() {
+    // Spaces leave no trace in the converted text. 2,000 times 100 kB are more than 128 MiB plus 200 times 100 kB.
+    let text = vec![b' '; 100_000];
+    for field in ["optional binary id (STRING);", "repeated binary id (STRING);"] {
+        for encoding in [None, Some(Encoding::DELTA_BYTE_ARRAY)] {
+            let bytes = repeated_text(field, &text, 2_000, encoding);
+            let rejection = values(&bytes, "id", "id").remove(0).unwrap_err();
+            assert!(rejection.contains("200 times its size"), "{field} {encoding:?}: {rejection}");
+        }
+    }
+
+    // 3 MB may unpack to 600 MB, but the copies of that do not fit in memory.
+    let text = vec![b'x'; 3_000_000];
+    let delta = Some(Encoding::DELTA_BYTE_ARRAY);
+    for (field, encoding) in [("repeated binary id (STRING);", None), ("optional binary id (STRING);", delta)] {
+        let rejection = values(&repeated_text(field, &text, 200, encoding), "id", "id").remove(0).unwrap_err();
+        assert!(rejection.contains("2 GiB of memory"), "{field}: {rejection}");
+    }
+}
+
+#[test]
+fn one_long_text_among_many_short_ones_is_read() {
+    let mut ids = Vec::from_iter((0..5_000).map(|at| format!("id-{}", at % 7)));
+    ids[0] = format!("id-0{}", " ".repeat(100_000));
+    let bytes = write("optional binary id (STRING);", &[texts(&ids)], |plain| plain);
+    let found: Result<Vec<String>, String> = values(&bytes, "id", "id").into_iter().collect();
+    assert_eq!(found.unwrap(), Vec::from_iter(ids.iter().map(|id| id.trim())));
 }
 
 #[test]

@@ -5,6 +5,7 @@ pub(crate) mod convert;
 mod folder;
 mod pages;
 mod properties;
+mod repeated_texts;
 mod writer_schema;
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use parquet::record::Row;
 use parquet::record::reader::RowIter;
 use parquet::schema::types::{ColumnDescPtr, ColumnDescriptor, Type};
 
+use super::repeated_texts::{entry_lengths, referenced_bytes, sum_of_deltas};
 use crate::table::source::Source;
 use crate::table::spool::check_expansion;
 
@@ -27,6 +28,8 @@ pub(super) const DAMAGED: &str = "the Parquet file is damaged or incomplete; exp
 const HELD_BYTES_MAX: u64 = 2 << 30;
 /// The memory of one decoded value.
 const VALUE_BYTES: u64 = 64;
+/// A text exists as a value, as a cell, and in two lines of CSV.
+const TEXT_COPIES: u64 = 4;
 const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Calls `take` with each row of a file.
@@ -36,7 +39,7 @@ pub(super) fn for_each_row(
     metadata: &ParquetMetaData,
     take: &mut dyn FnMut(&Row) -> Result<(), String>,
 ) -> Result<(), String> {
-    let budget = Budget { source: source.clone(), unpacked: 0, values: 0, held: 0, finished: 0 };
+    let budget = Budget { source: source.clone(), unpacked: 0, values: 0, repeated: 0, held: 0, finished: 0 };
     let budget = SharedBudget(Arc::new(Mutex::new(budget)));
     for stored in metadata.row_groups() {
         let decodable = without_intervals(stored).map_err(message_of)?;
@@ -100,6 +103,8 @@ struct Budget {
     source: Source,
     unpacked: u64,
     values: u64,
+    /// The length of all uses of texts that are stored only once.
+    repeated: u64,
     /// The memory of the pages that may still be in use.
     held: u64,
     /// The part of `held` that is free once the current row has been taken.
@@ -114,6 +119,12 @@ impl SharedBudget {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn repeat(&self, bytes: u64) -> ParquetResult<()> {
+        let mut budget = self.lock();
+        budget.repeated = budget.repeated.saturating_add(bytes);
+        check_expansion(&budget.source, budget.source.length(), budget.repeated).map_err(rejection)
+    }
+
     fn spend(&self, unpacked: u64, values: u64, held: u64) -> ParquetResult<()> {
         let mut budget = self.lock();
         (budget.unpacked, budget.values) = (budget.unpacked + unpacked, budget.values + values);
@@ -122,7 +133,8 @@ impl SharedBudget {
             .map_err(rejection)?;
         if budget.held > HELD_BYTES_MAX {
             return Err(rejection(format!(
-                "reading the Parquet file would take more than {} GiB of memory; export it with smaller row groups",
+                "reading the Parquet file would take more than {} GiB of memory; export it with smaller row groups, \
+                 or without its columns of long texts",
                 HELD_BYTES_MAX >> 30
             )));
         }
@@ -156,6 +168,7 @@ impl RowGroupReader for RowGroup<'_> {
             column: chunk.column_descr_ptr(),
             budget: self.budget.clone(),
             held: 0,
+            entry_lengths: Vec::new(),
         }))
     }
 
@@ -176,6 +189,8 @@ struct MeasuredPages {
     budget: SharedBudget,
     /// The memory of the latest data page.
     held: u64,
+    /// Those of the dictionary, if it has texts.
+    entry_lengths: Vec<u32>,
 }
 
 impl MeasuredPages {
@@ -211,6 +226,27 @@ impl MeasuredPages {
         Ok(bytes.into())
     }
 
+    /// The length of the texts that a page repeats from its dictionary or from the value before. `None` if the page is
+    /// damaged.
+    fn repeated_bytes(&mut self, page: &Page) -> Option<u64> {
+        let count = u64::from(page.num_values());
+        if let Page::DictionaryPage { buf, .. } = page {
+            self.entry_lengths = entry_lengths(&self.column, buf, count)?;
+        }
+        let Some(mut values) = self.values_of(page).filter(|values| !values.is_empty()) else { return Some(0) };
+        match page.encoding() {
+            Encoding::PLAIN_DICTIONARY | Encoding::RLE_DICTIONARY if !self.entry_lengths.is_empty() => {
+                referenced_bytes(values, count, &self.entry_lengths)
+            }
+            Encoding::DELTA_LENGTH_BYTE_ARRAY => sum_of_deltas(&mut values, count).and(Some(0)),
+            Encoding::DELTA_BYTE_ARRAY => {
+                let prefixes = sum_of_deltas(&mut values, count)?;
+                sum_of_deltas(&mut values, count).and(Some(prefixes))
+            }
+            _ => Some(0),
+        }
+    }
+
     /// The bytes of a data page's values, which follow its levels.
     fn values_of<'p>(&self, page: &'p Page) -> Option<&'p [u8]> {
         let mut rest = &page.buffer()[..];
@@ -242,24 +278,26 @@ impl PageReader for MeasuredPages {
             }
         }
 
-        // These encodings begin with one or two lists of lengths, which the library allocates at once.
         let (count, is_dictionary) = (u64::from(page.num_values()), matches!(page, Page::DictionaryPage { .. }));
-        let lists = match page.encoding() {
-            Encoding::DELTA_LENGTH_BYTE_ARRAY => 1,
-            Encoding::DELTA_BYTE_ARRAY => 2,
-            _ => 0,
-        };
-        if lists > 0 {
-            let values = self.values_of(&page).filter(|values| !values.is_empty());
-            if let Some(values) = values {
-                (0..lists).try_fold(values, |rest, _| skip_deltas(rest, count)).ok_or_else(|| rejection(DAMAGED))?;
-            }
-        }
-
-        // A dictionary is decoded as a whole, and so is a list, which can fill its page.
-        let is_decoded_at_once = is_dictionary || self.column.max_rep_level() > 0;
-        let decoded = count * if is_decoded_at_once { VALUE_BYTES } else { 4 * lists };
+        let is_list = self.column.max_rep_level() > 0;
+        // A dictionary is decoded as a whole, and so is a list, which can fill its page. The delta encodings begin with
+        // one or two lists of lengths, which the library allocates at once.
+        let mut decoded = count
+            * match page.encoding() {
+                _ if is_dictionary || is_list => VALUE_BYTES,
+                Encoding::DELTA_LENGTH_BYTE_ARRAY => 4,
+                Encoding::DELTA_BYTE_ARRAY => 8,
+                _ => 0,
+            };
         self.budget.spend(0, if is_dictionary { 0 } else { count }, decoded)?;
+
+        // Outside a list, only one copy of a dictionary's entry exists at a time.
+        let repeated = self.repeated_bytes(&page).ok_or_else(|| rejection(DAMAGED))?;
+        let is_held = is_list || page.encoding() == Encoding::DELTA_BYTE_ARRAY;
+        let copies = if is_held { repeated.saturating_mul(TEXT_COPIES) } else { 0 };
+        self.budget.repeat(repeated)?;
+        self.budget.spend(0, 0, copies)?;
+        decoded += copies;
         if !is_dictionary {
             let held = page.buffer().len() as u64 + decoded;
             self.budget.lock().finished += std::mem::replace(&mut self.held, held);
@@ -282,24 +320,4 @@ impl Iterator for MeasuredPages {
     fn next(&mut self) -> Option<Self::Item> {
         self.get_next_page().transpose()
     }
-}
-
-/// The bytes after a list in the encoding DELTA_BINARY_PACKED. `None` if it claims more than `most` numbers.
-fn skip_deltas(mut bytes: &[u8], most: u64) -> Option<&[u8]> {
-    let varint = |bytes: &mut &[u8]| prost::encoding::decode_varint(bytes).ok();
-    let (block, miniblocks, count) = (varint(&mut bytes)?, varint(&mut bytes)?, varint(&mut bytes)?);
-    let _first = varint(&mut bytes).filter(|_| count <= most)?;
-    let (per_miniblock, mut left) = (block.checked_div(miniblocks)?, count.saturating_sub(1));
-    while left > 0 {
-        let _minimum = varint(&mut bytes)?;
-        let widths;
-        (widths, bytes) = bytes.split_at_checked(miniblocks.try_into().ok()?)?;
-        for width in widths {
-            if left > 0 {
-                let length = usize::try_from(per_miniblock.checked_mul((*width).into())? / 8).ok()?;
-                (bytes, left) = (bytes.get(length..).unwrap_or_default(), left.saturating_sub(per_miniblock));
-            }
-        }
-    }
-    Some(bytes)
 }

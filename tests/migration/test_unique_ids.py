@@ -71,6 +71,23 @@ class UniqueIds(ClusterTest):
         simulated = self.offline.json(f"simulate -f document.yaml --usage {lines} --cycle 2026-11")
         self.assertEqual(simulated["bills"][0]["payable"], "1107.50")
 
+    def test_a_table_counts_signs_and_separators_as_written(self):
+        node, ids = self.cluster("a"), ["7", "+7", "+4915112345678", "4915112345678", "1'234", "1234", ".5", "0.5"]
+        self.apply(node, DOCUMENTS)
+        usage = [("users", user) for user in ids] + [("hours", "+7"), ("hours", "1'234")]
+        table = "id,account,service,usage_type,quantity,start\n"
+        table += "".join(f"t{n},acme,app,{kind},{text},{START}\n" for n, (kind, text) in enumerate(usage))
+        common = {"account": "acme", "service": "app", "usage_type": "users", "start": START}
+        lines = "".join(json.dumps(common | {"id": f"j{user}", "quantity": user}) + "\n" for user in ids)
+
+        # Eight users cost 800, and the hours 7 + 1,234. The same users in JSON add nothing.
+        for path in [self.write("usage.csv", table), self.write("usage.jsonl", lines)]:
+            node.run(f"usage push -f {path}")
+            bill = node.json("bills estimate --customer acme --cycle 2026-11")["bills"][0]
+            self.assertEqual(bill["payable"], "2041.00")
+        simulated = self.offline.json("simulate -f document.yaml --usage usage.csv --cycle 2026-11")
+        self.assertEqual(simulated["bills"][0]["payable"], "2041.00")
+
     def test_a_correction_cancels_only_its_own_id(self):
         node = self.cluster("a")
         self.apply(node, DOCUMENTS)

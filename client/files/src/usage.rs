@@ -17,7 +17,7 @@ use super::columns::{Columns, columns_needed, field_names};
 use super::input::{BUFFER_BYTES, Input, OpenInput};
 use super::mapping::FieldMapping;
 use super::rows::json::{MemberCheck, json_fault};
-use super::rows::mapper::{RowMapper, RowOutcome};
+use super::rows::mapper::{RowMapper, RowOutcome, RowTexts};
 use super::rows::options::ReadOptions;
 use super::table::headings::listed;
 use super::table::numbers::read_number;
@@ -191,6 +191,15 @@ impl UsageReader {
         &mut self,
         take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
     ) -> Option<Result<Row<T>, Error>> {
+        self.read_texts(|row| take(row.fields))
+    }
+
+    /// The same for a caller that sends the ids of `unique` meters.
+    #[doc(hidden)]
+    pub fn read_texts<T>(
+        &mut self,
+        take: impl FnOnce(RowTexts<'_>) -> Result<T, String>,
+    ) -> Option<Result<Row<T>, Error>> {
         let mut take = Some(take);
         while !self.over {
             match self.advance() {
@@ -204,7 +213,7 @@ impl UsageReader {
                 if let Some(why) = open_key {
                     return Err(why);
                 }
-                if is_unterminated && let Err(refusal) = written.clone().view_with_text(None) {
+                if is_unterminated && let Err(refusal) = written.clone().view() {
                     return Err(refusal.detail);
                 }
                 take.take().expect("only one record is taken")(written)
@@ -298,14 +307,14 @@ impl UsageReader {
 
     /// Reads the current row with the current mapper. A fault of the whole row is reported once.
     #[inline(always)]
-    fn read_row<T>(&mut self, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
+    fn read_row<T>(&mut self, take: impl FnOnce(RowTexts<'_>) -> T) -> RowOutcome<T> {
         let at = std::mem::replace(&mut self.next_mapper, self.mappers.len());
         if let Some(fault) = &self.row.fault {
             return RowOutcome::unreadable(fault.message());
         }
         let outcome = match &self.rows {
             Rows::Table(table) => table.read(at, &self.mappers[at], take),
-            Rows::JsonLines { buffer, .. } => match self.mappers[at].read_json(buffer.trim_ascii(), take) {
+            Rows::JsonLines { buffer, .. } => match self.mappers[at].read_json_row(buffer.trim_ascii(), take) {
                 Ok(outcome) => outcome,
                 Err(error) => {
                     // A closed object is complete, with or without a line feed behind it.
@@ -352,7 +361,7 @@ impl Table {
     }
 
     #[inline(always)]
-    fn read<T>(&self, at: usize, mapper: &RowMapper, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
+    fn read<T>(&self, at: usize, mapper: &RowMapper, take: impl FnOnce(RowTexts<'_>) -> T) -> RowOutcome<T> {
         let (columns, cells) = (&self.columns[at], self.reader.cells());
         let check_types = |()| if self.reader.is_converted() { columns.check_types(&self.reader) } else { Ok(()) };
         if let Err(why) = columns.check(cells).and_then(check_types) {
@@ -427,7 +436,7 @@ pub fn json_row_and_properties(text: &str, mappers: &[RowMapper], take: RowAndPr
         return reject(RowOutcome::unreadable(NOT_AN_OBJECT), take);
     }
     for mapper in mappers {
-        match mapper.read_json(text.as_bytes(), |written| pass_on(written, take)) {
+        match mapper.read_json_row(text.as_bytes(), |written| pass_on(written, take)) {
             Ok(outcome) => reject(outcome, take),
             Err(error) => return reject(RowOutcome::unreadable(json_words(&error)), take),
         }
@@ -469,9 +478,9 @@ pub fn table_rows_and_properties(
 }
 
 #[inline]
-fn pass_on(written: RecordTexts<'_>, take: RowAndPropertiesSink<'_>) {
-    let RecordTexts { id, properties, .. } = written;
-    take(id, written.view_with_text(None), properties);
+fn pass_on(written: RowTexts<'_>, take: RowAndPropertiesSink<'_>) {
+    let RecordTexts { id, properties, .. } = written.fields;
+    take(id, written.view(), properties);
 }
 
 /// Gives an invalid row its verdict.

@@ -1,10 +1,10 @@
 //! Reads the records of a usage file as a cluster would count them, without sending any.
 
+use reckoner_files::rows::mapper::RowTexts;
 use reckoner_files::usage::{Row, UsageReader};
 use reckoner_intake::calendars::Calendars;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::id::{AccountId, MeterId};
 use reckoner_shard::base::money::Quantity;
@@ -54,14 +54,14 @@ impl<'c> CheckedRecords<'c> {
 
     /// The records among the next `rows` rows, with their lines and properties. `None` at the end of the file.
     pub async fn next(&mut self, rows: usize) -> Result<Option<Vec<(u64, UsageRecord, String)>>, Error> {
-        let parse = |written: RecordTexts<'_>| {
-            let properties = written.properties.to_owned();
-            let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
+        let parse = |written: RowTexts<'_>| {
+            let properties = written.fields.properties.to_owned();
+            let row = written.view().map_err(|refusal| refusal.detail)?;
             Ok((row.record.days, properties, row.map(|view| view.to_record())))
         };
         let (mut window, mut count) = (Vec::new(), 0);
         while count < rows {
-            match self.reader.read(parse) {
+            match self.reader.read_texts(parse) {
                 Some(Ok(Row { line, record: Ok((days, properties, row)) })) => {
                     window.push((line, days, properties, row))
                 }

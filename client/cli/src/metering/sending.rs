@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
+use reckoner_files::rows::mapper::RowTexts;
 use reckoner_files::usage::{Row, UsageReader};
 use reckoner_intake::calendars::Calendars;
 use reckoner_sdk::batch::batcher::Batcher;
@@ -15,7 +16,6 @@ use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::machine::command::Verdict;
@@ -91,9 +91,9 @@ pub(super) struct FileSender<'c> {
 /// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
 type CheckedRow = MaybeText<Result<BufferedRecord, Box<UsageRecord>>>;
 
-fn check_row(buffer: &mut RecordBuffer, written: RecordTexts<'_>, is_archived: bool) -> Result<CheckedRow, String> {
-    let properties = buffer.add_properties(if is_archived { written.properties } else { "" });
-    let row = written.view_with_text(None).map_err(|refusal| refusal.detail)?;
+fn check_row(buffer: &mut RecordBuffer, written: RowTexts<'_>, is_archived: bool) -> Result<CheckedRow, String> {
+    let properties = buffer.add_properties(if is_archived { written.fields.properties } else { "" });
+    let row = written.view().map_err(|refusal| refusal.detail)?;
     Ok(row.map(|view| {
         let mut record = buffer.add(&view).map_err(|_| Box::new(view.to_record()))?;
         record.properties = properties;
@@ -147,7 +147,7 @@ impl FileSender<'_> {
         loop {
             buffer.clear_ids();
             while window.len() < WINDOW {
-                match reader.read(|written| check_row(&mut buffer, written, self.is_archived)) {
+                match reader.read_texts(|written| check_row(&mut buffer, written, self.is_archived)) {
                     Some(Ok(row)) => window.push(row),
                     Some(Err(error)) => outcome.stopped = Some(error),
                     None => break,

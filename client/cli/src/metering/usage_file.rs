@@ -3,11 +3,12 @@
 use std::cell::LazyCell;
 
 use reckoner_files::input::Input;
+use reckoner_files::rows::mapper::RowTexts;
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_files::usage::{Format, Row, UsageReader};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::ignored_columns::forgotten_attribute;
-use reckoner_sdk::record_text::{RecordTexts, RecordView};
+use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::is_unique;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
@@ -63,8 +64,8 @@ impl UsageFile<'_> {
             let names = [view.service, view.usage_type, view.operation, view.region];
             compiled.iter().find_map(|catalogue| is_unique(catalogue, names)) == Some(true)
         };
-        let parse = |written: RecordTexts<'_>| {
-            let row = written.view_with_text(None)?;
+        let parse = |written: RowTexts<'_>| {
+            let row = written.view()?;
             let (exact_id, mut view) = (row.exact_id, row.resolve(takes_text)?);
             if let Some(id) = exact_id.filter(|_| counts_ids(&view)) {
                 (view.values.quantity, view.values.excess[0]) = (id, Default::default());
@@ -74,7 +75,7 @@ impl UsageFile<'_> {
         };
 
         let mut rows = (Vec::new(), Vec::new());
-        while let Some(row) = reader.read(|written| parse(written).map_err(|refusal| refusal.detail)) {
+        while let Some(row) = reader.read_texts(|written| parse(written).map_err(|refusal| refusal.detail)) {
             match row? {
                 Row { line, record: Ok(record) } => rows.extend([(line, record)]),
                 Row { line, record: Err(detail) } => refused.add(line, UNREADABLE, &advise(&detail)),

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 
-use super::mapper::{RowMapper, RowOutcome};
+use super::mapper::{RowMapper, RowOutcome, RowTexts};
 use super::options::ReadOptions;
 use crate::columns::{ATTRIBUTE, FIELDS, PROPERTIES};
 use crate::mapping::FieldMapping;
@@ -84,6 +84,14 @@ impl RowMapper {
         text: &[u8],
         take: impl FnOnce(RecordTexts<'_>) -> T,
     ) -> serde_json::Result<RowOutcome<T>> {
+        self.read_json_row(text, |row| take(row.fields))
+    }
+
+    pub(crate) fn read_json_row<T>(
+        &self,
+        text: &[u8],
+        take: impl FnOnce(RowTexts<'_>) -> T,
+    ) -> serde_json::Result<RowOutcome<T>> {
         let FieldMapping { columns, fixed, .. } = &self.mapping;
         if columns.is_empty() {
             let record: JsonRecord<'_> = serde_json::from_slice(text)?;
@@ -113,7 +121,7 @@ impl RowMapper {
 
     /// A padded id is not trimmed, because earlier releases counted records under it.
     #[inline(always)]
-    fn complete_json<T>(&self, written: RecordTexts<'_>, take: impl FnOnce(RecordTexts<'_>) -> T) -> RowOutcome<T> {
+    fn complete_json<T>(&self, written: RecordTexts<'_>, take: impl FnOnce(RowTexts<'_>) -> T) -> RowOutcome<T> {
         if self.rejects_padded_ids && unpadded(written.id).len() != written.id.len() {
             return RowOutcome::unreadable(format!(
                 "id: {:?} begins or ends with white space, which a table would drop, so the record could count twice; \
@@ -148,7 +156,7 @@ impl FieldMapping {
         take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
     ) -> Result<T, String> {
         let mapper = RowMapper::new(&self.clone().into(), None);
-        mapper.complete(written, &|_, text| read_number(text, mapper.mark, || false), take).flatten()
+        mapper.complete(written, &|_, text| read_number(text, mapper.mark, || false), |row| take(row.fields)).flatten()
     }
 
     /// The same for a JSON object. A name with dots leads into objects, and members without a field are left out.

@@ -3,7 +3,10 @@
 use std::borrow::Cow;
 
 use reckoner_sdk::properties;
-use reckoner_sdk::record_text::RecordTexts;
+use reckoner_sdk::record_text::{RecordTexts, RecordView};
+use reckoner_sdk::text_value::{MaybeText, id_value};
+use reckoner_shard::base::money::Quantity;
+use reckoner_shard::base::refusal::Refusal;
 
 use super::options::{QuantityColumn, ReadOptions};
 use crate::columns::{ColumnName, PROPERTIES};
@@ -37,6 +40,28 @@ impl<T> RowOutcome<Result<T, String>> {
             RowOutcome::Empty => Err("quantity is missing".to_owned()),
             RowOutcome::Invalid { why, .. } => Err(why),
         }
+    }
+}
+
+/// The fields of a row in their standard form.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct RowTexts<'r> {
+    pub fields: RecordTexts<'r>,
+    /// The quantity as it was written, if that is not its standard form, such as `+7` or `1,200`.
+    written_quantity: Option<&'r str>,
+}
+
+impl<'r> RowTexts<'r> {
+    /// The parsed row, or its verdict. A `unique` meter counts its quantity as it was written.
+    #[inline]
+    pub fn view(self) -> Result<MaybeText<RecordView<'r>>, Refusal> {
+        let mut row = self.fields.view_with_text(None)?;
+        if let Some(id) = self.written_quantity {
+            // A correction may name its value with a minus sign.
+            row.exact_id = Some(id.strip_prefix('-').map_or_else(|| id_value(id), |id| Quantity(-id_value(id).0)));
+        }
+        Ok(row)
     }
 }
 
@@ -97,7 +122,7 @@ impl RowMapper {
         &self,
         written: RecordTexts<'_>,
         number: NumberReader<'_>,
-        take: impl FnOnce(RecordTexts<'_>) -> T,
+        take: impl FnOnce(RowTexts<'_>) -> T,
     ) -> RowOutcome<T> {
         if written.quantity.is_empty() && self.has_no_usage(&written) {
             return RowOutcome::Empty;
@@ -114,19 +139,22 @@ impl RowMapper {
             && self.times.keeps(written.start)
             && self.times.keeps(written.end)
         {
-            return RowOutcome::Record(take(written));
+            return RowOutcome::Record(take(RowTexts { fields: written, written_quantity: None }));
         }
         let (id, corrects) = (self.id_of(written.id), self.id_of(written.corrects));
         match self.values(&written, number) {
-            Ok([quantity, amount, start, end, properties]) => RowOutcome::Record(take(RecordTexts {
-                id: &id,
-                corrects: &corrects,
-                quantity: &quantity,
-                amount: &amount,
-                start: &start,
-                end: &end,
-                properties: &properties,
-                ..written
+            Ok([quantity, amount, start, end, properties]) => RowOutcome::Record(take(RowTexts {
+                written_quantity: Some(written.quantity).filter(|text| *text != quantity),
+                fields: RecordTexts {
+                    id: &id,
+                    corrects: &corrects,
+                    quantity: &quantity,
+                    amount: &amount,
+                    start: &start,
+                    end: &end,
+                    properties: &properties,
+                    ..written
+                },
             })),
             Err(why) => RowOutcome::Invalid { id: id.into_owned(), why },
         }
@@ -159,5 +187,25 @@ impl RowMapper {
         let properties = properties::of_row(written.properties, &quantity, self.is_archived);
         let properties = properties.map_err(|refusal| refusal.detail)?;
         Ok([quantity, amount, time("start", written.start)?, time("end", written.end)?, properties])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::source::Source;
+    use crate::usage::table_rows;
+
+    #[test]
+    fn a_rewritten_number_keeps_its_value_and_has_the_id_of_its_text() {
+        let numbers = [("+7", "7"), ("+007", "7"), ("1 200", "1200"), (".5", "0.5"), ("007", "7")];
+        let rows = numbers.map(|(text, _)| format!("a,s,u,{text},2026-09-04\n")).concat();
+        let table = Source::of_bytes(format!("account,service,usage_type,quantity,start\n{rows}").into());
+        let mut found = Vec::new();
+        table_rows(&table, &ReadOptions::default(), numbers.len(), &mut |_, row| {
+            found.extend(row.map(|row| (row.record.values.quantity.to_string(), row.exact_id)));
+        })
+        .unwrap();
+        assert_eq!(found, numbers.map(|(text, value)| (value.to_owned(), Some(id_value(text)))));
     }
 }

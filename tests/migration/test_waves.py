@@ -104,5 +104,26 @@ class Waves(ClusterTest):
         self.assertEqual(in_shadow(), ["billed"])
         self.assertIn("is in shadow", cluster.run("bills estimate --customer billed --cycle 2026-07"))
 
+    def test_a_close_counts_shadow_bills_apart(self):
+        cluster, waves = self.cluster("one"), {"live": "after-0", "shadow": "after-3", "other": "after-3"}
+        documents, names = [prices(0)], [f"{form}-{name}" for form in ["plain", "own"] for name in waves]
+        for name, wave in waves.items():
+            fields = f"catalogue: cloud, wave: {wave}, cycles: {{ first: {MONTHS[0]}, close: manual }}"
+            documents.append(f"{{ kind: Hierarchy, customer: own-{name}, accounts: [{{ id: {name} }}], {fields} }}")
+        self.apply(cluster, "\n---\n".join(documents))
+        table = "customer,wave\n" + "".join(f"plain-{name},{wave}\n" for name, wave in waves.items())
+        cluster.run(f"customers import {self.write('customers.csv', table)} --since {MONTHS[0]}-01 --close manual")
+        rows = [f"{name}-{month},{name},api,units,10,{month}-05\n" for name in names for month in MONTHS]
+        header = "id,account,service,usage_type,quantity,start\n"
+
+        # The first month is counted again after each later close, and so also from the archive.
+        for at, month in enumerate(MONTHS):
+            cluster.run(f"usage push -f {self.write('usage.csv', header + ''.join(rows[at :: len(MONTHS)]))}")
+            for cycle in [month, MONTHS[0]]:
+                counts = cluster.json(f"cycles close --all --cycle {cycle}")
+                self.assertEqual([counts[name] for name in ["issued", "bills", "shadow_bills"]], [6, 2, 4], cycle)
+        text = cluster.run(f"cycles close --all --cycle {MONTHS[0]}")
+        self.assertIn("6 of 6 customers closed, 2 bills issued, 4 shadow bills", text)
+
     def test_three_waves_go_through_cut_over_and_rollback_while_leaders_are_killed(self):
         self.assertEqual(migrate(BINARY, 300), 3 * 300 + 1)

@@ -128,6 +128,8 @@ pub struct SlotData {
     pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
     /// How many bills each cycle gave to plain customers.
     pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,
+    /// The shadow bills among them, from machine version 3 on.
+    pub(super) plain_shadow_bills: Arc<BTreeMap<CycleId, u64>>,
     /// What its payers owe and have paid, and its events.
     pub books: Arc<SlotBooks>,
     /// Its reserved and used invoice numbers.
@@ -167,6 +169,7 @@ impl SlotData {
             frozen: Arc::default(),
             pages: Arc::default(),
             plain_bills: Arc::default(),
+            plain_shadow_bills: Arc::default(),
             books: Arc::default(),
             numbers: Arc::default(),
             hash: OnceLock::new(),
@@ -240,6 +243,7 @@ impl SlotData {
             frozen: self.frozen.clone(),
             pages: self.pages.clone(),
             plain_bills: self.plain_bills.clone(),
+            plain_shadow_bills: self.plain_shadow_bills.clone(),
             books: self.books.clone(),
             numbers: self.numbers.clone(),
             hash: OnceLock::new(),

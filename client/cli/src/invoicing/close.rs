@@ -319,6 +319,7 @@ struct ClosedAll {
     customers: u64,
     issued: u64,
     bills: u64,
+    shadow_bills: u64,
     left: Vec<LeftRow>,
     done: bool,
     /// Absent if the cluster did not say, such as one of an older release.
@@ -400,13 +401,16 @@ async fn close_all(cycle: CycleId, patience: Duration, client: &Client, out: &Ou
             if row.customer.is_empty() { count(row.customers as usize, "customer") } else { row.customer.clone() };
         out.warn(&format!("{who}: {}: {}", row.reason, row.detail));
     }
-    let (customers, issued, bills, done) = (last.customers, last.issued, last.bills, last.done);
+    let proto::CloseProgress { customers, issued, bills, shadow_bills, done, .. } = last;
     let unpriced_customers = if done { client.all_unpriced(Some(cycle)).await.ok().map(|all| all.len()) } else { None };
     if let Some(customers @ 1..) = unpriced_customers {
         unpriced::warn(&count(customers, "customer"), cycle, out);
     }
     if out.is_json() {
-        out.json(&ClosedAll { cycle, customers, issued, bills, left, done, unpriced_customers });
+        out.json(&ClosedAll { cycle, customers, issued, bills, shadow_bills, left, done, unpriced_customers });
+    } else if shadow_bills > 0 {
+        let (real, shadow) = (count(bills as usize, "bill"), count(shadow_bills as usize, "shadow bill"));
+        out.line(&format!("{cycle}: {issued} of {customers} customers closed, {real} issued, {shadow}"));
     } else {
         out.line(&format!("{cycle}: {issued} of {customers} customers issued, {bills} bills"));
     }

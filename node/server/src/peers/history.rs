@@ -1,7 +1,7 @@
 //! Cycles that have left memory, read back from their pages for one reader. The rules are in
 //! `reckoner_shard::billing::history`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_shard::base::hash::Hash;
@@ -78,6 +78,20 @@ pub async fn bill_counts(
         counts.extend(page(resources, id).await?.bill_counts()?);
     }
     Ok(counts)
+}
+
+/// The roots of the hierarchies of a slot that have closed a stored cycle in shadow.
+pub(crate) async fn shadow_roots(
+    resources: &Arc<Resources>,
+    view: &View,
+    slot: Slot,
+    cycle: CycleId,
+) -> Result<BTreeSet<String>, Refusal> {
+    let mut roots = BTreeSet::new();
+    for id in pages(view, slot, cycle) {
+        roots.extend(page(resources, id).await?.shadow_roots()?);
+    }
+    Ok(roots)
 }
 
 /// A hierarchy's stored cycle.

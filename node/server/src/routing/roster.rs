@@ -12,7 +12,7 @@ use reckoner_sdk::proto::{CustomerCalendar, Cycle, Hierarchy, Version};
 use reckoner_shard::account::tree::Hierarchy as Tree;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
-use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
 use reckoner_shard::machine::plain_close::PlainStanding;
@@ -81,6 +81,8 @@ pub enum CycleStage {
 pub struct Row {
     pub root: AccountId,
     pub standing: CycleStage,
+    /// The bills in `standing` are shadow bills.
+    pub(crate) is_shadow: bool,
     /// Bills of it are on their way, or counters out of memory. Not told where plain customers are counted.
     pub is_busy: bool,
     /// It becomes a plain customer again before the cycle is cut. Only told where plain customers are counted.
@@ -191,7 +193,7 @@ pub async fn here(
 
     // How many bills a stored cycle has stands in its pages.
     let Some(cycle) = asked.cycle else { return Ok(part) };
-    let (mut slot, mut counts) = (None, Default::default());
+    let (mut slot, mut counts, mut in_shadow) = (None, BTreeMap::new(), BTreeSet::new());
     for row in &mut part.rows {
         if row.standing != CycleStage::Issued(0) || !read.view.cycles(&row.root)?.is_stored(cycle) {
             continue;
@@ -201,14 +203,18 @@ pub async fn here(
         }
         let own = slot_of(row.root.as_str());
         if slot.replace(own) != Some(own) {
-            counts = match history::bill_counts(context, &read.view, own, cycle).await {
+            let stored = async {
+                let counts = history::bill_counts(context, &read.view, own, cycle).await?;
+                Ok::<_, Refusal>((counts, history::shadow_roots(context, &read.view, own, cycle).await?))
+            };
+            (counts, in_shadow) = match stored.await {
                 // A lost archive must not stop the close of other customers.
                 Err(refusal) if refusal.reason == Reason::BillLost => Default::default(),
                 counts => counts?,
             };
         }
         if let Some(bills) = counts.get(row.root.as_str()) {
-            row.standing = CycleStage::Issued(*bills);
+            (row.standing, row.is_shadow) = (CycleStage::Issued(*bills), in_shadow.contains(row.root.as_str()));
         }
     }
     Ok(part)
@@ -264,7 +270,8 @@ fn part(
     let plain = view.slots.values().filter_map(|data| {
         let standing = Some(data.plain_standing(cycle?)).filter(|own| *own != PlainStanding::default());
         let PlainStanding { open, cut, behind, issued, bills } = standing?;
-        Some(PlainSlot { slot: data.slot.0.into(), open, cut, behind, issued, bills })
+        let shadow_bills = data.plain_shadow_bills(cycle?);
+        Some(PlainSlot { slot: data.slot.0.into(), open, cut, behind, issued, bills, shadow_bills })
     });
     Ok(Part { shard, position, until: end_of_page(&rows, asked), rows, plain: plain.collect(), staying, leaving })
 }
@@ -289,7 +296,9 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
     let calendar = if asked.details { own.calendar().clone() } else { Calendar::default() };
     let is_busy = !asked.counts_plain && own.is_busy();
     let exact_ids_from = asked.details.then(|| view.exact_ids_from(&root));
-    Ok(Row { standing, is_busy, can_compact, hierarchy, catalogue, calendar, exact_ids_from, root })
+    let is_shadow =
+        matches!(standing, CycleStage::Issued(1..)) && asked.cycle.is_some_and(|cycle| own.closed_in_shadow(cycle));
+    Ok(Row { standing, is_shadow, is_busy, can_compact, hierarchy, catalogue, calendar, exact_ids_from, root })
 }
 
 /// The newest version of its catalogue that is a root's.
@@ -411,6 +420,7 @@ pub fn part_out(part: Part) -> RootsPart {
             CycleStage::Cut => 2,
             CycleStage::Issued(bills) => bills + 3,
         },
+        is_shadow: row.is_shadow,
         is_busy: row.is_busy,
         can_compact: row.can_compact,
         hierarchy: row.hierarchy.map_or_else(bytes::Bytes::new, |own| own.encode_to_vec().into()),
@@ -455,6 +465,7 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
                 2 => CycleStage::Cut,
                 more => CycleStage::Issued(more - 3),
             },
+            is_shadow: row.is_shadow,
             is_busy: row.is_busy,
             can_compact: row.can_compact,
             hierarchy: hierarchy.map_err(|error| unreadable(error.to_string()))?,

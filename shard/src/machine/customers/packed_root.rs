@@ -72,6 +72,7 @@ pub(in crate::machine) struct Summary {
     pub stages: u32,
     /// The number of bills of its newest close.
     pub closing_bills: u32,
+    pub closed_in_shadow: bool,
     /// No later cycle has a bill.
     pub newest_billed: CycleId,
     pub has_bill_to: bool,
@@ -118,6 +119,7 @@ impl PackedRoot {
             late_records: row.late_records(),
             stages: row.contracts.iter().fold(0, |stages, version| stages | version.stages),
             closing_bills: cycles.closing_bills(closed) as u32,
+            closed_in_shadow: cycles.is_shadow(closed) == Some(true),
             newest_billed: cycles.off_cycle.iter().map(|bills| bills.run.cycle).fold(closed, Ord::max),
             has_bill_to: newest_contract.is_some_and(|json| json.contains("\"bill_to\"")),
             has_terms: row.contracts.iter().any(ContractVersion::has_terms),

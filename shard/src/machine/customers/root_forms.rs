@@ -121,6 +121,16 @@ impl Root {
         }
     }
 
+    /// Whether the [`Root::closing_bills`] of a cycle are shadow bills.
+    #[doc(hidden)]
+    pub fn closed_in_shadow(&self, cycle: CycleId) -> bool {
+        match self.summary().filter(|summary| summary.open == cycle.next()) {
+            _ if cycle < self.oldest_in_memory() => false,
+            Some(summary) => summary.closed_in_shadow,
+            None => self.peek().cycles.is_shadow(cycle) == Some(true),
+        }
+    }
+
     /// The last cycle of a customer with an end date. Such a customer is never plain.
     pub fn last(&self) -> Option<CycleId> {
         self.by_form(|_| None, |row| row.cycles.last(), |packed| packed.summary.last)

@@ -175,6 +175,9 @@ fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.plain_bills.iter(), put, |part, (cycle, bills)| {
         part.plain.get_or_insert_default().bills.extend([cycle.ordinal().into(), *bills]);
     });
+    in_parts(data.plain_shadow_bills.iter(), put, |part, (cycle, bills)| {
+        part.plain.get_or_insert_default().shadow_bills.extend([cycle.ordinal().into(), *bills]);
+    });
 }
 
 /// What is remembered of records that were counted.
@@ -307,8 +310,10 @@ fn restore_roots(data: &mut SlotData, part: &mut wire_state::SlotPart, profiles:
     }
 
     let bills = part.plain.iter().flat_map(|plain| plain.bills.chunks_exact(2));
-    let bills = bills.map(|pair| Ok((cycle(u32::try_from(pair[0]).map_err(text)?)?, pair[1])));
-    data.plain_bills = Arc::new(bills.collect::<Result<_, String>>()?);
+    let shadow_bills = part.plain.iter().flat_map(|plain| plain.shadow_bills.chunks_exact(2));
+    let count = |pair: &[u64]| Ok((cycle(u32::try_from(pair[0]).map_err(text)?)?, pair[1]));
+    data.plain_bills = Arc::new(bills.map(count).collect::<Result<_, String>>()?);
+    data.plain_shadow_bills = Arc::new(shadow_bills.map(count).collect::<Result<_, String>>()?);
     Ok(())
 }
 

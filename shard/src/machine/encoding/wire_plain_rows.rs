@@ -27,6 +27,9 @@ pub struct PlainRoots {
     /// In the order of their customers.
     #[prost(message, repeated, tag = "5")]
     pub extras: Vec<PlainExtras>,
+    /// The shadow bills among `bills`, in the same form.
+    #[prost(uint64, repeated, tag = "6")]
+    pub shadow_bills: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -87,6 +87,18 @@ impl HistoryPage {
         plain.chain(others).collect()
     }
 
+    /// The roots of the hierarchies here whose close was in shadow.
+    #[doc(hidden)]
+    pub fn shadow_roots(&self) -> Result<Vec<String>, Refusal> {
+        let rows = self.plain_rows()?.into_iter().filter(|row| self.0.plain.iter().any(|page| page.is_shadow(row)));
+        let mut roots = Vec::from_iter(rows.map(|row| row.root.name.to_owned()));
+        for stored in &self.0.records {
+            let is_shadow = read_record(&stored.record)?.cut.first().is_some_and(|cut| cut.inputs.is_shadow);
+            roots.extend(is_shadow.then(|| stored.root.clone()));
+        }
+        Ok(roots)
+    }
+
     /// The entries of a page of the feed.
     pub fn feed_entries(&self) -> Result<Vec<FeedEntry>, Refusal> {
         FeedEntry::read_all(&self.0.events).map_err(unreadable)

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::plain_issue::Issuer;
 use super::plain_root::{GENERAL_MACHINE, PlainCut};
 use crate::account::document::{Close, Grace};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
@@ -153,8 +154,10 @@ impl State {
             Some((number, bills.next_if(|bill| bill.number == number).filter(fits)))
         });
         let of_cut: Vec<(u32, Option<&PlainBill>)> = of_cut.collect();
-        let issued = of_cut.iter().filter(|(_, bill)| bill.is_some_and(|bill| bill.body.is_some())).count();
-        *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued as u64;
+        let issued = || of_cut.iter().filter(|(_, bill)| bill.is_some_and(|bill| bill.body.is_some()));
+        let cut_of = |number: u32| live.data.roots[number].plain()?.cut.as_ref();
+        let in_shadow = issued().filter(|(number, _)| cut_of(*number).is_some_and(|cut| cut.is_shadow)).count();
+        live.data.count_plain_bills(cycle, (issued().count(), in_shadow), self.machine);
 
         let keeper = Bookkeeper {
             catalogues: &self.catalogues,
@@ -229,5 +232,18 @@ impl SlotData {
             } += size;
         }
         standing
+    }
+
+    /// The shadow bills among [`PlainStanding::bills`].
+    #[doc(hidden)]
+    pub fn plain_shadow_bills(&self, cycle: CycleId) -> u64 {
+        self.plain_shadow_bills.get(&cycle).copied().unwrap_or(0)
+    }
+
+    pub(super) fn count_plain_bills(&mut self, cycle: CycleId, (bills, in_shadow): (usize, usize), machine: u32) {
+        *Arc::make_mut(&mut self.plain_bills).entry(cycle).or_default() += bills as u64;
+        if in_shadow > 0 && machine >= THIRD_MACHINE {
+            *Arc::make_mut(&mut self.plain_shadow_bills).entry(cycle).or_default() += in_shadow as u64;
+        }
     }
 }

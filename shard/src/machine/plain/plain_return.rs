@@ -157,7 +157,7 @@ impl State {
         }
 
         live.thaw();
-        chosen.iter().for_each(|number| count_bills(&mut live.data, *number));
+        chosen.iter().for_each(|number| count_bills(&mut live.data, *number, self.machine));
         let oldest = |live: &LiveSlot, number: &u32| live.data.roots.row(*number).cycles.oldest_in_memory();
         while let Some(next) = chosen.iter().map(|own| oldest(live, own)).min().filter(|next| *next < cycle) {
             let numbers = chosen.iter().copied().filter(|own| oldest(live, own) == next).collect();
@@ -172,11 +172,13 @@ impl State {
 }
 
 /// Adds the bills of the closes that a customer had by itself to its slot's counts, which cover plain customers.
-fn count_bills(data: &mut SlotData, number: u32) {
+fn count_bills(data: &mut SlotData, number: u32, machine: u32) {
     let row = data.roots.row(number);
+    let mut counts = Vec::new();
     for cut in row.cycles.cut.iter().filter(|cut| cut.cycle >= row.plain_until) {
         if let Phase::Issued { bills, .. } = &cut.phase {
-            *Arc::make_mut(&mut data.plain_bills).entry(cut.cycle).or_default() += bills.len() as u64;
+            counts.push((cut.cycle, (bills.len(), if cut.inputs.is_shadow { bills.len() } else { 0 })));
         }
     }
+    counts.into_iter().for_each(|(cycle, bills)| data.count_plain_bills(cycle, bills, machine));
 }

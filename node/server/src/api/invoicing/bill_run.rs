@@ -159,7 +159,8 @@ impl BillRun {
         let mut progress = CloseProgress::default();
         let sum = |count: fn(&PlainSlot) -> u64| parts.iter().flat_map(|part| &part.plain).map(count).sum::<u64>();
         let (open, cut, behind) = (sum(|own| own.open.into()), sum(|own| own.cut.into()), sum(|own| own.behind.into()));
-        (progress.issued, progress.bills) = (sum(|own| own.issued.into()), sum(|own| own.bills));
+        (progress.issued, progress.shadow_bills) = (sum(|slot| slot.issued.into()), sum(|slot| slot.shadow_bills));
+        progress.bills = sum(|slot| slot.bills) - progress.shadow_bills;
         progress.customers = open + cut + behind + progress.issued;
         progress.done = cut == 0 && (open == 0 || self.refusals.plain.is_some());
         let older = format!("a cycle before {} is not closed; close that cycle first", self.cycle);
@@ -179,7 +180,8 @@ impl BillRun {
         for row in parts.iter().flat_map(|part| &part.rows).filter(|row| row.standing != CycleStage::None) {
             progress.customers += 1;
             if let CycleStage::Issued(bills) = row.standing {
-                (progress.issued, progress.bills) = (progress.issued + 1, progress.bills + bills);
+                progress.issued += 1;
+                *if row.is_shadow { &mut progress.shadow_bills } else { &mut progress.bills } += bills;
                 continue;
             }
             let refused = self.refusals.roots.get(&row.root);
@@ -259,6 +261,7 @@ fn sum(plain: CloseProgress, exceptions: &CloseProgress) -> CloseProgress {
         customers: plain.customers + exceptions.customers,
         issued: plain.issued + exceptions.issued,
         bills: plain.bills + exceptions.bills,
+        shadow_bills: plain.shadow_bills + exceptions.shadow_bills,
         done: plain.done && exceptions.done,
         left: plain.left.into_iter().chain(exceptions.left.iter().cloned()).take(LEFT_MAX).collect(),
         ..plain

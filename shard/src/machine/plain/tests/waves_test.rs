@@ -63,6 +63,10 @@ fn a_shadow_bill_is_stored_but_not_booked_and_its_correction_follows_it() {
     assert_eq!(announced(&mut node, &names, "2024-09"), [0, 0, 0, 0, 2]);
     assert_eq!(announced(&mut node, &names, "2024-10"), [1, 1, 0, 0, 1]);
     assert_eq!(node.plain(), 3);
+    let view = node.shard.state.view();
+    for (month, expected) in [("2024-09", 2), ("2024-10", 1)] {
+        assert_eq!(view.slots.values().map(|slot| slot.plain_shadow_bills(cycle(month))).sum::<u64>(), expected);
+    }
     for name in &names[..2] {
         assert_eq!(node.refund(name, cycle("2024-09"), "0.5"), Err(Reason::InvalidValue));
         assert_eq!(node.refund(name, cycle("2024-10"), "0.5"), Ok(()));

@@ -122,3 +122,49 @@ fn a_new_rate_still_reaches_a_top_up() {
         assert_eq!(acme.accounts["Liabilities:Tax:VAT-20"], 0);
     }
 }
+
+/// `basic` and `plus` price `api`, and a later version of `basic` changes that price from 21 January.
+fn catalogue_with_plan_prices(bucket: &str) -> Value {
+    let plan = |name, effective, rate| {
+        json!({
+            "kind": "Plan", "name": name, "catalogue": "app", "effective": effective,
+            "prices": [{ "id": "api", "model": "per_unit", "rate": rate }],
+        })
+    };
+    let (mut catalogue, mut newer) = (catalogue(), plan("basic", "2025-01-21", "0.09"));
+    newer["for"] = json!("all");
+    catalogue["plans"] = json!([plan("basic", "2025-01-01", "0.08"), newer, plan("plus", "2025-01-01", "0.05")]);
+    catalogue["meters"][0]["bucket"] = json!(bucket);
+    catalogue
+}
+
+#[test]
+fn usage_lines_show_the_days_that_their_plan_priced() {
+    let (start, switch) = (json!({ "plan": "basic", "at_once": false }), json!({ "plan": "plus" }));
+    for ((version, bucket), changes, expected) in [
+        ((MACHINE_VERSION, "day"), vec![(1, &start), (11, &switch)], &["0.05 11..31", "0.08 01..10"][..]),
+        ((MACHINE_VERSION, "day"), vec![(6, &start), (16, &switch)], &["0.05 16..31", "0.08 06..15", "0.1 01..05"]),
+        ((MACHINE_VERSION, "day"), vec![(1, &start), (11, &Value::Null)], &["0.08 01..10", "0.1 11..31"]),
+        ((MACHINE_VERSION, "day"), vec![(1, &start)], &["0.08 01..20", "0.09 21..31"]),
+        // The last plan prices all usage of a monthly meter, and older bills are reprinted as they were.
+        ((MACHINE_VERSION, "month"), vec![(1, &start), (11, &switch)], &["0.05 01..31"]),
+        ((2, "day"), vec![(1, &start), (11, &switch)], &["0.05 01..31", "0.08 01..31"]),
+    ] {
+        let catalogue = catalogue_with_plan_prices(bucket);
+        let mut acme = Customer::under(Catalogue::compile(&read(&catalogue)).unwrap().into(), version, &[]);
+        for day in 1..=31 {
+            for (_, change) in changes.iter().filter(|(from, _)| *from == day) {
+                assert!(acme.on(day).subscribe("main", (*change).clone()));
+            }
+            acme.on(day).uses("api", 100);
+        }
+        acme.uses("books", 10).close();
+
+        let bill = acme.printed(acme.documents.len(), &catalogue);
+        let period = |line: &InvoiceLine| days(&line.period.unwrap()).replace("2025-01-", "").replace(" – ", "..");
+        let mut found = lines(&bill, |line| format!("{} {} {}", line.name, line.units.unwrap().1, period(line)));
+        found.sort();
+        let expected = expected.iter().map(|line| format!("api {line}")).chain(["books 0.1 01..31".to_owned()]);
+        assert_eq!(found, Vec::from_iter(expected));
+    }
+}

@@ -17,6 +17,7 @@ use super::itemized::model::ItemizedInvoice;
 use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::net_summary::net_summary;
 use super::payment;
+use super::plan_periods::UsagePeriods;
 use super::summary::{Sum, SumKind};
 
 const STYLE: &str = include_str!("print.css");
@@ -146,7 +147,8 @@ fn lines(invoice: &Invoice) -> Markup {
                     th.number scope="col" { (word("Amount")) ", " (body.priced_in()) }
                 } }
                 tbody {
-                    @for line in &body.lines { (row(invoice, line)) }
+                    @let periods = UsagePeriods::of(invoice);
+                    @for line in &body.lines { (row(invoice, line, &periods)) }
                     tr.total {
                         th scope="row" colspan="5" { (word("Total")) }
                         td.number { (exact(total, body.priced_in())) }
@@ -163,7 +165,7 @@ fn lines(invoice: &Invoice) -> Markup {
     }
 }
 
-fn row(invoice: &Invoice, line: &Line) -> Markup {
+fn row(invoice: &Invoice, line: &Line, periods: &UsagePeriods<'_>) -> Markup {
     let item = invoice.body.item(line);
     let series = item.iter().flat_map(|item| {
         let values =
@@ -176,7 +178,7 @@ fn row(invoice: &Invoice, line: &Line) -> Markup {
     if let (Stage::PrivateRates, Source::Clause { base, .. }) = (line.stage, &line.source) {
         series.push(format!("{} − {base}", Money(base.0 + line.amount.0)));
     }
-    series.extend(invoice.rate_period(line).as_ref().map(days));
+    series.extend(periods.of_line(line).as_ref().map(days));
     series.extend(LineView::new(&invoice.body, line).arithmetic(invoice.body.priced_in()));
     html! {
         tr {

@@ -1,7 +1,7 @@
 //! An issued bill together with what its documents say of its parties, its dates and its lines.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
@@ -22,6 +22,7 @@ use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::currency::Exchange;
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
+use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
 use reckoner_shard::pricing::order::Stage;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
@@ -39,6 +40,8 @@ pub struct Seller {
     pub(super) tax_rounding: TaxRounding,
     pub(super) shared: Vec<SharedTerms>,
     price_periods: PricePeriods,
+    /// Only a catalogue with plans is kept. It is compiled when an invoice of a subscriber is printed.
+    with_plans: Option<(CatalogueDocument, OnceLock<Option<Catalogue>>)>,
 }
 
 /// A bill with its number.
@@ -89,6 +92,7 @@ pub struct AmendedBills {
 
 impl Seller {
     pub fn of(catalogue: CatalogueDocument) -> Seller {
+        let with_plans = (!catalogue.plans.is_empty()).then(|| (catalogue.clone(), OnceLock::new()));
         let unnamed = || IssuerDocument { name: catalogue.name.to_string(), ..IssuerDocument::default() };
         let skus = catalogue.skus.into_iter().map(|own| (own.id, own.name));
         let fees = catalogue.fees.into_iter().map(|own| (own.id, own.name));
@@ -97,6 +101,7 @@ impl Seller {
             .into_iter()
             .flat_map(|plan| plan.fees.into_iter().map(move |own| (format!("{}/{}", plan.name, own.id), own.name)));
         Seller {
+            with_plans,
             shared: catalogue.shared,
             price_periods: PricePeriods::of(&catalogue.prices),
             tax_rounding: catalogue.rounding.tax.unwrap_or_default(),
@@ -109,6 +114,11 @@ impl Seller {
     #[doc(hidden)]
     pub fn shared_terms(&self) -> &[SharedTerms] {
         &self.shared
+    }
+
+    pub(super) fn catalogue_with_plans(&self) -> Option<&Catalogue> {
+        let (document, compiled) = self.with_plans.as_ref()?;
+        compiled.get_or_init(|| Catalogue::read(document).ok()).as_ref()
     }
 
     /// What people call a service.

@@ -14,6 +14,7 @@ mod labels;
 mod net_summary;
 mod payment;
 mod pdf;
+mod plan_periods;
 mod price_periods;
 pub mod print;
 mod remaining_credit;

@@ -15,6 +15,7 @@ use reckoner_shard::usage::series::SeriesKey;
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::labels::sum_name;
+use crate::invoice::plan_periods::UsagePeriods;
 use crate::invoice::summary::{Sum, SumKind};
 
 /// The name and the rate of a tax.
@@ -74,6 +75,7 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
     let contract = invoice.contract.as_ref().and_then(|document| Contract::read(document).ok());
     let clauses = contract.as_ref().map(|contract| contract.clauses_of(Stage::Tax, body.cycle)).unwrap_or_default();
     let originals = invoice.refunds.as_ref().map(|bill| first_charges(&bill.body)).unwrap_or_default();
+    let periods = UsagePeriods::of(invoice);
     let mut services: BTreeMap<&str, Service> = BTreeMap::new();
     for line in &body.lines {
         let id = body.item(line).map_or("", |item| &item.series.service);
@@ -96,7 +98,12 @@ pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error
                 // The amount that a minimum carries over is also of the kind `Credit`.
                 let is_drawdown =
                     matches!(line.kind(), LineKind::Credit | LineKind::Prepaid) && line.stage != Stage::Limits;
-                service.charges.push(Charge { amount, taxes, is_drawdown, ..describe(invoice, line, &originals) });
+                service.charges.push(Charge {
+                    amount,
+                    taxes,
+                    is_drawdown,
+                    ..describe(invoice, line, &originals, &periods)
+                });
             }
         }
     }
@@ -173,11 +180,11 @@ pub fn span(periods: impl Iterator<Item = Period>) -> Option<Period> {
 }
 
 /// A charge without its amount and taxes.
-fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>) -> Charge {
+fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>, periods: &UsagePeriods<'_>) -> Charge {
     let mut charge = Charge {
         position: line.id,
         name: invoice.describe(line),
-        period: invoice.rate_period(line).or(Some(invoice.calendar.period(invoice.body.cycle))),
+        period: periods.of_line(line).or(Some(invoice.calendar.period(invoice.body.cycle))),
         quantity: line.quantity.filter(|_| !line.is_percentage()),
         price: line.rate,
         ..Charge::default()

@@ -6,4 +6,5 @@ pub mod model;
 mod tax_allocation;
 pub(super) mod texts;
 
+pub(super) use charges::span;
 pub(super) use tax_allocation::included_taxes;

@@ -295,6 +295,60 @@ class TestCombinations(BooksTest):
         billed, earned = self.totals("2026..2027", "billed earned").split()
         self.assertEqual(billed, earned)
 
+    def test_both_reports_put_a_coupon_into_the_first_months(self):
+        def recurring():
+            [report] = self.node.json("receivables revenue --from 2026-10 --until 2027-02")["currencies"]
+            billed = [month["recurring"] for month in report["months"]]
+            return billed, [self.totals(month, "recurring") for month in ["2026-10", "2026-12", "2027-01"]]
+
+        # Each fee is 100 a month. Anna pays half of that for three months, and Bert 80 for ever.
+        for name, coupon in [("anna", {"percent": 50, "months": 3}), ("bert", {"percent": 20, "forever": True})]:
+            self.sign_up(name, plan="year")
+            self.request(f"POST /v1/customers/{name}/coupons", {"id": "gift"} | coupon)
+        self.advance("2026-12-01")
+        self.close("2026-10", "2026-11")
+        self.assertEqual(recurring(), (["130.00"] * 3 + ["180.00"] * 2, ["130.00", "130.00", "180.00"]))
+        self.assertEqual(self.totals("2026-11", "earned"), "130.00")
+
+        self.request("POST /v1/customers/anna/subscriptions/main", {"action": "end"})
+        self.advance("2027-01-01")
+        self.close("2026-12")
+        self.assertEqual(recurring(), (["130.00"] * 2 + ["80.00"] * 3, ["130.00", "80.00", "80.00"]))
+
+    def test_a_prepayment_that_is_used_before_its_sale_leaves_no_liability(self):
+        def agree(month, purchase):
+            rates = [{"effective": "2026-10-01", "rate": "1.25"}, {"effective": "2026-11-01", "rate": "1.1"}]
+            clauses = [
+                {"id": "wallet", "mechanism": "prepayment", "amount": "100"} | purchase,
+                {"id": "usd", "mechanism": "currency", "from": "EUR", "to": "USD", "rates": rates},
+            ]
+            contract = {"kind": "Contract", "customer": "anna", "effective": month, "clauses": clauses}
+            self.write("contract.json", json.dumps(contract))
+            self.node.run("apply -f contract.json")
+
+        self.sign_up("anna")
+        agree("2026-10", {})
+        agree("2026-11", {"purchase": True})
+        months = {"2026-10": 400, "2026-11": 100, "2026-12": 500}
+        self.advance("2027-01-01")
+        for month, calls in months.items():
+            self.use("anna", calls, f"{month}-05")
+        self.close(*months)
+
+        # The sale is 100 x 1.10. The draws are 40 x 1.25 + 60 x 1.10 = 116.
+        journals = [self.node.run("journal export --from 2026-01-01 --until 2100-01-01 --as hledger"), ""]
+        for month in months:
+            self.node.run(f"export hledger --cycle {month} --out {month}")
+            journals[1] += (self.node.folder / month / "bills.journal").read_text()
+        for journal in journals:
+            sums = defaultdict(Decimal)
+            for account, amount, *_ in [line.split() for line in journal.splitlines() if line.endswith(" USD")]:
+                sums[account] += Decimal(amount) if ":" in account else 0
+            self.assertEqual([sums["Liabilities:Prepayments"], sums["Income:Sales:Api"]], [0, -110], journal)
+        self.assertNotIn("Liabilities:Prepayments", self.balances("2026..2027"))
+        self.assertEqual(self.totals("2026..2027", "billed earned"), "110.00 110.00")
+        self.node.run("books reconcile 2027-01")
+
     def test_credit_notes_end_with_their_subscription(self):
         """Anna's credit note comes before her cancellation and Bert's after his. Cora only gives up a seat."""
         for name, seats in [("anna", 1), ("bert", 1), ("cora", 3)]:

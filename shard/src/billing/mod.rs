@@ -21,6 +21,7 @@ mod v2;
 pub use adjustments::{paid_terms, refund, return_stage, returned};
 pub use annual::{year_ladders, year_terms, year_to_date};
 pub use body::{bill, blend, codec, explain, overview, view};
+pub(crate) use clauses::coupon_months::coupon_of;
 pub use clauses::{deficit, derived, stage, stage_amount, stage_charge, stage_commitment, stage_rate, stage_waiver};
 pub use invoicing::{billing_run, choose, cycle, difference, history, kind, one_off, unbillable, void};
 #[doc(hidden)]

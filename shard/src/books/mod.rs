@@ -17,6 +17,9 @@ pub use storage::{page, payer_table, slot_books};
 pub mod action;
 mod by_hand;
 pub mod day;
+#[doc(hidden)]
+pub mod fee_shares;
+mod fee_time;
 pub mod journal;
 pub mod ledger;
 pub mod payer;

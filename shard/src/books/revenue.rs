@@ -8,6 +8,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::fee_shares::FeeShares;
+#[doc(hidden)]
+pub use super::fee_time::FeeTime;
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::packed::in_one_piece;
@@ -18,9 +21,6 @@ use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
 use crate::billing::sales::is_proceeds;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
-
-/// The weight of a whole month when a fee is spread.
-const MONTH_WEIGHT: i128 = 1 << 40;
 
 /// One service's unrounded amounts in one month and currency.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,45 +47,6 @@ pub struct RevenueTotals {
     /// Encoded one after the other, which takes a third of the memory.
     #[serde(serialize_with = "in_one_piece")]
     rows: Arc<Vec<u8>>,
-}
-
-/// The time that a line of a recurring fee pays for, within the fee's billing period.
-#[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
-pub struct FeeTime {
-    pub part: Period,
-    pub whole: Period,
-}
-
-impl FeeTime {
-    pub fn of_period(period: Period) -> FeeTime {
-        FeeTime { part: period, whole: period }
-    }
-
-    pub fn of_line(line: &Line) -> Option<FeeTime> {
-        match line.source {
-            Source::Fee { part, of, .. } if part.from < part.until => {
-                Some(FeeTime { part, whole: Period { from: of.from.min(part.from), until: of.until.max(part.until) } })
-            }
-            _ => None,
-        }
-    }
-
-    /// A prorated amount, scaled up to its billing period.
-    pub fn whole_fee(self, amount: i128) -> i128 {
-        let length = |period: Period| i128::from(period.until.0) - i128::from(period.from.0);
-        multiply_divide(amount, length(self.whole), length(self.part), Rounding::HalfUp).unwrap_or_default()
-    }
-
-    /// Each whole month gets the same share of the whole fee, whatever its number of days. The credit for unused time
-    /// therefore cancels the charge in each month that it covers.
-    pub fn monthly_shares(self, amount: i128) -> impl Iterator<Item = (CycleId, i128)> {
-        let (fee, all_weights) =
-            (self.whole_fee(amount), month_weights(self.whole).map(|(_, weight)| weight).sum::<i128>());
-        let share =
-            move |weight| multiply_divide(fee, weight, all_weights.max(1), Rounding::HalfUp).unwrap_or_default();
-        month_weights(self.part).map(move |(month, weight)| (month, share(weight)))
-    }
 }
 
 impl RevenueTotals {
@@ -133,6 +94,12 @@ impl RevenueSums {
     /// it sells, plus those that it uses. The part that no line explains, such as rounding, belongs to no service.
     /// The sales and the proceeds of marketplace sellers are no revenue.
     pub fn add_bill(&mut self, body: &BillBody, has_seller: &dyn Fn(&str) -> bool) {
+        self.add_bill_with(body, &FeeShares::new(), has_seller);
+    }
+
+    /// The same for a bill with lines that belong to other days of a fee than they show.
+    #[doc(hidden)]
+    pub fn add_bill_with(&mut self, body: &BillBody, shares: &FeeShares, has_seller: &dyn Fn(&str) -> bool) {
         let converted = |amount| match &body.exchange {
             Some(exchange) => exchange.converted(Money(amount)).unwrap_or_default().0,
             None => amount,
@@ -161,11 +128,11 @@ impl RevenueSums {
         for line in body.rated_lines().iter().filter(|line| line.stage != Stage::Tax) {
             included.get_mut(service_of(line)).into_iter().for_each(|(_, gross)| *gross += line.amount.0);
         }
-        let without_tax = |line: &Line| {
+        let without_tax = |line: &Line, amount: i128| {
             let share = |&(tax, gross): &(i128, i128)| {
-                multiply_divide(line.amount.0, tax * gross.signum(), gross.abs().max(1), Rounding::HalfUp)
+                multiply_divide(amount, tax * gross.signum(), gross.abs().max(1), Rounding::HalfUp)
             };
-            line.amount.0 + included.get(service_of(line)).and_then(share).unwrap_or_default()
+            amount + included.get(service_of(line)).and_then(share).unwrap_or_default()
         };
 
         // A fee's discounts are spread like the fee.
@@ -176,13 +143,15 @@ impl RevenueSums {
             let all = periods.entry(item).or_insert(own);
             *all = FeeTime { part: joined(all.part, own.part), whole: joined(all.whole, own.whole) };
         }
-        for line in &body.lines {
+        for line in body.lines.iter().filter(|line| !has_seller(service_of(line))) {
             let period = match line.kind() {
                 LineKind::Discount | LineKind::Surcharge => periods.get(&line.item).copied(),
                 _ => FeeTime::of_line(line),
             };
-            if let Some(period) = period.filter(|_| !has_seller(service_of(line))) {
-                for (month, share) in period.monthly_shares(converted(without_tax(line))) {
+            let parts = shares.get(&line.id);
+            let whole = period.filter(|_| parts.is_none()).map(|period| (period, line.amount.0));
+            for (period, amount) in parts.into_iter().flatten().map(|part| (part.time, part.amount)).chain(whole) {
+                for (month, share) in period.monthly_shares(converted(without_tax(line, amount))) {
                     self.add((body.currency, month), service_of(line), [0, share]);
                 }
             }
@@ -258,14 +227,4 @@ fn is_revenue(body: &BillBody, line: &Line) -> bool {
     };
     !matches!(line.kind(), LineKind::Tax | LineKind::Prepaid)
         && !matches!(&line.source, Source::Clause { clause, .. } if sells_prepayment(clause.as_str()))
-}
-
-/// The months that a period touches, each with the share of it that the period covers.
-fn month_weights(period: Period) -> impl Iterator<Item = (CycleId, i128)> {
-    let months =
-        std::iter::successors(Some(period.from.cycle()), |month| Some(month.next()).filter(|next| next > month));
-    months.take_while(move |month| month.start() < period.until).map(move |month| {
-        let covered = period.until.min(month.end()).0 - period.from.max(month.start()).0;
-        (month, i128::from(covered) * MONTH_WEIGHT / i128::from(month.end().0 - month.start().0))
-    })
 }

@@ -3,8 +3,10 @@
 mod coupons;
 mod customer;
 mod documents;
+mod face_value;
 mod invoices;
 mod previews;
+mod recurring;
 mod stories;
 mod ties;
 mod years;

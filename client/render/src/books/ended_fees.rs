@@ -14,7 +14,7 @@ use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::Source;
 use reckoner_shard::books::revenue::FeeTime;
 
-use super::pieces::{FeePeriod, pieces, spread};
+use super::pieces::{FeePeriod, fee_times, pieces, spread};
 use super::revenue::{RevenueShare, is_income, monthly_prices};
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, voided_bill};
@@ -58,8 +58,7 @@ pub(super) struct Corrections<'i> {
 
 /// Whether a bill, or the bill that it credits, has a fee for more than one month.
 pub(super) fn has_long_fee(invoice: &Invoice) -> bool {
-    let mut times = invoice.body.lines.iter().filter_map(FeeTime::of_line);
-    times.any(|time| time.whole.until > time.whole.from.cycle().end())
+    fee_times(invoice).any(|time| time.whole.until > time.whole.from.cycle().end())
         || invoice.refunds.as_deref().is_some_and(has_long_fee)
 }
 

@@ -22,6 +22,7 @@ use super::sums::Sums;
 use super::tax::TaxBasis;
 use super::tax_sums::TaxSums;
 use super::transactions::{self, booking_month};
+use crate::export::face_value::{at_face_value, may_clear};
 use crate::export::journal::bill_postings;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::summary;
@@ -103,6 +104,11 @@ impl PartBuilder {
         }
     }
 
+    /// Whether the report books bills as the journal does.
+    pub fn has_postings(&self) -> bool {
+        matches!(self.report, Report::Revenue(_) | Report::Journal(_) | Report::Reconciliation(_))
+    }
+
     /// Adds a bill, or returns it with the detail that it lacks for this report.
     pub fn add_bill(
         &mut self,
@@ -111,6 +117,13 @@ impl PartBuilder {
         detail: BillDetail,
     ) -> Result<Option<(Invoice, BillDetail)>, Error> {
         let (period, body) = (self.period, &invoice.body);
+        if self.has_postings() && detail < BillDetail::History && !at_face_value(&invoice).is_empty() {
+            match detail {
+                BillDetail::Lines => return Ok(Some((invoice, BillDetail::Terms))),
+                _ if may_clear(&invoice) => return Ok(Some((invoice, BillDetail::History))),
+                _ => {}
+            }
+        }
         match &mut self.report {
             Report::Tax(tax) if period.contains(tax.basis.tax_point(&invoice).max(entry.first_open_day)) => {
                 return Ok(tax.add(&invoice, detail)?.map(|needed| (invoice, needed)));

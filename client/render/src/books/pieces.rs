@@ -26,6 +26,12 @@ pub(super) struct Piece<'i> {
     pub is_price: bool,
 }
 
+/// The times of the fees that a bill charges, credits or discounts.
+pub(super) fn fee_times(invoice: &Invoice) -> impl Iterator<Item = FeeTime> {
+    let discounted = invoice.amends.fee_shares.values().flatten().map(|share| share.time);
+    invoice.body.lines.iter().filter_map(FeeTime::of_line).chain(discounted)
+}
+
 /// The first month takes what the others leave, since a fee is prorated by days but earned in equal months.
 pub(super) fn spread(amount: i128, time: FeeTime) -> Vec<(CycleId, i128)> {
     let first = time.part.from.cycle();
@@ -50,6 +56,13 @@ pub(super) fn pieces(invoice: &Invoice) -> Vec<Piece<'_>> {
     for line in body.lines.iter().filter(|line| !matches!(line.kind(), LineKind::Tax | LineKind::Rounding)) {
         let piece = piece_of(invoice, line, line.id as usize > rated);
         if invoice.seller.seller_of(piece.service).is_some() || is_proceeds(body, line) {
+            continue;
+        }
+        if let Some(shares) = invoice.amends.fee_shares.get(&line.id) {
+            all.extend(shares.iter().map(|share| {
+                let period = (share.subscription.as_str(), share.fee.as_str(), share.start);
+                Piece { amount: share.amount, fee: Some((period, share.time)), ..piece.clone() }
+            }));
             continue;
         }
         match &line.source {

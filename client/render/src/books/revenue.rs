@@ -11,7 +11,7 @@ use reckoner_shard::billing::bill::Source;
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::books::revenue::FeeTime;
 
-use super::pieces::{Piece, pieces, spread};
+use super::pieces::{Piece, fee_times, pieces, spread};
 use crate::export::journal::{BillPostings, bill_postings};
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, voided_bill};
@@ -36,14 +36,12 @@ pub fn revenue_shares(invoice: &Invoice) -> Result<Vec<RevenueShare<'_>>, Error>
 }
 
 pub(super) fn shares_of<'i>(invoice: &'i Invoice, postings: &BillPostings) -> Result<Vec<RevenueShare<'i>>, Error> {
-    if let Some(voided) = voided_bill(invoice) {
-        let shares = revenue_shares(voided)?.into_iter();
-        return Ok(shares.map(|share| RevenueShare { amount: -share.amount, ..share }).collect());
-    }
-    let (own_time, currency) = (service_time(invoice), invoice.body.currency);
-    let mut shares: Vec<RevenueShare<'i>> = Vec::new();
+    let (own_time, currency, voided) = (service_time(invoice), invoice.body.currency, voided_bill(invoice));
+    let mut shares = voided.map(revenue_shares).transpose()?.unwrap_or_default();
+    shares.iter_mut().for_each(|share| share.amount = -share.amount);
     let mut exact = BTreeMap::<(SumKind, CycleId, &str), i128>::new();
-    let pieces = if is_within_one_month(invoice, postings, own_time) { Vec::new() } else { pieces(invoice) };
+    let is_whole = voided.is_some() || is_within_one_month(invoice, postings, own_time);
+    let pieces = if is_whole { Vec::new() } else { pieces(invoice) };
     for piece in pieces.into_iter().filter(|piece| is_income(&piece.kind)) {
         for (month, amount) in
             spread(invoice.converted(Money(piece.amount))?.0, piece.fee.map_or(own_time, |(_, time)| time))
@@ -60,8 +58,8 @@ pub(super) fn shares_of<'i>(invoice: &'i Invoice, postings: &BillPostings) -> Re
 
     // An account's earliest share takes the rest: cents, and the difference to the purchase value of a prepayment.
     let mut rests: BTreeMap<(Currency, &SumKind), i128> = BTreeMap::new();
-    let kinds = Vec::from_iter(shares.iter().map(|share| (share.kind.clone(), share.amount)));
-    kinds.iter().for_each(|(kind, amount)| *rests.entry((currency, kind)).or_default() -= amount.0);
+    let kinds = Vec::from_iter(shares.iter().map(|share| (share.kind.clone(), share.amount, share.currency)));
+    kinds.iter().for_each(|(kind, amount, currency)| *rests.entry((*currency, kind)).or_default() -= amount.0);
     for (kind, amount, currency) in postings.sums.iter().filter(|(kind, ..)| is_income(kind)) {
         *rests.entry((*currency, kind)).or_default() -= amount.0;
     }
@@ -90,7 +88,7 @@ pub fn recurring_revenue(invoice: &Invoice) -> Result<Vec<(&str, CycleId, Money)
             .collect());
     }
     let mut all = Vec::new();
-    if invoice.body.lines.iter().all(|line| FeeTime::of_line(line).is_none()) {
+    if fee_times(invoice).next().is_none() {
         return Ok(all);
     }
     for piece in pieces(invoice) {
@@ -113,7 +111,7 @@ pub(super) fn monthly_prices(invoice: &Invoice, piece: &Piece<'_>) -> Result<Vec
 /// Whether each posting is a share as it stands, so that the lines need not be divided.
 fn is_within_one_month(invoice: &Invoice, postings: &BillPostings, own_time: FeeTime) -> bool {
     let (month, lines) = (own_time.part.from.cycle().period(), &invoice.body.lines);
-    let mut times = lines.iter().filter_map(FeeTime::of_line).chain([own_time]);
+    let mut times = fee_times(invoice).chain([own_time]);
     times.all(|time| month.from <= time.part.from && time.part.until <= month.until)
         && lines.iter().all(|line| !matches!(line.source, Source::Refund { .. }))
         && postings.sums.iter().all(|(kind, ..)| *kind != SumKind::Credits)

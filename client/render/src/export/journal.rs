@@ -11,7 +11,7 @@ use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
-use super::prepayments::{Credits, revalue, valued_prepayments};
+use super::prepayments::{Credits, clear_remainders, revalue, valued_prepayments};
 use super::sellers::take_sales;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, summary, voided_bill};
@@ -51,8 +51,14 @@ pub(crate) struct BillPostings {
 }
 
 pub(crate) fn bill_postings(invoice: &Invoice) -> Result<BillPostings, Error> {
+    let mut postings = postings_of_lines(invoice)?;
+    clear_remainders(invoice, &mut postings.sums);
+    Ok(postings)
+}
+
+fn postings_of_lines(invoice: &Invoice) -> Result<BillPostings, Error> {
     if let Some(voided) = voided_bill(invoice) {
-        let mut postings = bill_postings(voided)?;
+        let mut postings = postings_of_lines(voided)?;
         let amounts = postings.sums.iter_mut().map(|sum| &mut sum.1);
         amounts.chain(postings.of_sellers.iter_mut().map(|sum| &mut sum.1)).for_each(|amount| *amount = -*amount);
         return Ok(postings);

@@ -8,6 +8,8 @@ mod commitments;
 pub mod dataset;
 pub mod event_journal;
 #[doc(hidden)]
+pub mod face_value;
+#[doc(hidden)]
 pub mod files;
 mod focus;
 pub(crate) mod journal;

@@ -84,6 +84,27 @@ pub fn revalue(invoice: &Invoice, credits: &mut Credits) -> Result<(), Error> {
     Ok(())
 }
 
+/// Adds the debits that move the remainders of used-up prepayments to the income of the services that they paid for.
+pub fn clear_remainders(invoice: &Invoice, debits: &mut Vec<(SumKind, Money, Currency)>) {
+    for ((id, currency), rest) in &invoice.amends.remainders {
+        let is_of_clause =
+            |line: &&Line| matches!(&line.source, Source::Clause { clause, .. } if clause.as_str() == id);
+        let mut lines = Vec::from_iter(invoice.body.lines.iter().filter(is_of_clause));
+        if lines.iter().any(|line| line.kind() == LineKind::Prepaid) {
+            lines.retain(|line| line.kind() == LineKind::Prepaid);
+        }
+        for (kind, amount) in
+            by_service(invoice, &lines, (-*rest, *currency)).into_iter().chain([(SumKind::Prepaid, rest.0)])
+        {
+            match debits.iter_mut().find(|debit| (&debit.0, debit.2) == (&kind, *currency)) {
+                Some(debit) => debit.1.0 += amount,
+                None => debits.push((kind, Money(amount), *currency)),
+            }
+        }
+        debits.retain(|(_, amount, _)| !amount.is_zero());
+    }
+}
+
 /// The changes of each liability, by clause and currency: those from purchases, and all others.
 fn values(invoice: &Invoice) -> Vec<(SumKind, (String, Currency), Money)> {
     let mut values = Vec::new();

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::charges::charges;
 use super::commitments::commitments;
 use super::dataset::Dataset;
+use super::face_value::RemainderReader;
 use super::focus::{self, BillingPeriods};
 use super::table::{Row, csv_rows};
 use super::{journal, plain};
@@ -154,6 +155,12 @@ pub(super) async fn chunk_from(
     invoices.retain(|invoice| !invoice.is_shadow);
     if selection.datasets.contains(&Dataset::InvoiceDetail) {
         reader.find_amended(&customer, &mut invoices).await?;
+    }
+    if selection.datasets.iter().any(|dataset| matches!(dataset, Dataset::Hledger | Dataset::Beancount)) {
+        let mut remainders = RemainderReader::default();
+        for invoice in &mut invoices {
+            remainders.complete(&reader, invoice).await?;
+        }
     }
     let datasets = selection.datasets.clone();
     let mut chunk = reader.offload.run(move || render(&invoices, &datasets)).await?;

@@ -17,6 +17,7 @@ use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -52,6 +53,22 @@ impl InvoiceReader {
             invoice.amends.zero_rates = voided.amends.zero_rates.clone();
         }
         Ok(invoice)
+    }
+
+    /// Tells a bill, and the one that it credits, which days of earlier fees their discounts cover.
+    #[doc(hidden)]
+    pub async fn find_fee_shares(&self, invoice: &mut Invoice) -> Result<(), Error> {
+        let (customer, mut next) = (invoice.body.root.clone(), Some(invoice));
+        while let Some(invoice) = next {
+            if has_late_discount(&invoice.body) {
+                let (payer, cycle) = (invoice.body.payer.to_string(), invoice.body.cycle.to_string());
+                let bills = self.alone(&customer, ShowBillsRequest { payer, cycle, ..Default::default() }).await?;
+                invoice.amends.fee_shares =
+                    fee_shares(&invoice.body, &Vec::from_iter(bills.into_iter().map(|bill| bill.body)));
+            }
+            next = invoice.refunds.as_deref_mut();
+        }
+        Ok(())
     }
 
     /// Tells each of a customer's bills of one cycle which earlier ones it changes. They have to be all of that cycle.

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::formats::THIRD_MACHINE;
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::party::{
     BillToDocument, EInvoiceProfile, InvoiceLayout, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument,
@@ -17,6 +17,7 @@ use reckoner_shard::billing::bill::{BillBody, Line, LineKind, PricePart, Source,
 use reckoner_shard::billing::paid_terms::AT_RATE_OF_THEN;
 use reckoner_shard::billing::refund::ALREADY_REFUNDED;
 use reckoner_shard::billing::return_stage::GOES_BACK;
+use reckoner_shard::books::fee_shares::FeeShares;
 use reckoner_shard::books::settlement::{Settlement, SettlementMethod};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::currency::Exchange;
@@ -43,6 +44,10 @@ pub struct Seller {
     /// Only a catalogue with plans is kept. It is compiled when an invoice of a subscriber is printed.
     with_plans: Option<(CatalogueDocument, OnceLock<Option<Catalogue>>)>,
 }
+
+/// Amounts that are owed for prepayments, by clause and currency.
+#[doc(hidden)]
+pub type Liabilities = BTreeMap<(String, Currency), Money>;
 
 /// A bill with its number.
 #[derive(Debug)]
@@ -88,6 +93,12 @@ pub struct AmendedBills {
     pub settlement: Settlement,
     /// The creditor identifier in the cluster's bank files, if the bill is debited.
     pub creditor_id: Option<String>,
+    /// The liabilities that it clears, of prepayments that are booked at their face amounts. Only journals read them.
+    #[doc(hidden)]
+    pub remainders: Liabilities,
+    /// The days that its discounts cover of fees on earlier bills. Only the accounting reports read them.
+    #[doc(hidden)]
+    pub fee_shares: FeeShares,
 }
 
 impl Seller {

@@ -9,7 +9,7 @@ use crate::base::time::{DAY, Period, Timestamp};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::open_items::amounts::scaled;
-use crate::contract::balance::{BalanceKey, BalanceKind, escaped};
+use crate::contract::balance::{BalanceKey, BalanceKind, escaped, unescaped};
 use crate::contract::invoiced::{EarlierInvoices, plan_subscription};
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::anchor::months_after;
@@ -116,6 +116,13 @@ impl Terms<'_> {
 fn share_key(subscription: &ClauseId, coupon: &ClauseId, rest: Period) -> BalanceKey {
     let name = format!("{}/{}{SUFFIX}", escaped(subscription.as_str()), escaped(coupon.as_str()));
     BalanceKey { period: Some(rest), ..BalanceKey::new(BalanceKind::Tally, &name) }
+}
+
+/// The subscription and the coupon of a balance that holds a share.
+pub(crate) fn coupon_of(key: &BalanceKey) -> Option<(String, String)> {
+    let (subscription, coupon) =
+        key.of.strip_suffix(SUFFIX).filter(|_| key.kind == BalanceKind::Tally)?.split_once('/')?;
+    Some((unescaped(subscription), unescaped(coupon)))
 }
 
 /// The shares that earlier cycles have recorded for a subscription's fee.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use reckoner_render::books::entry::{BillDetail, Entry};
 use reckoner_render::books::part::PartBuilder;
+use reckoner_render::export::face_value::RemainderReader;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest};
@@ -33,6 +34,7 @@ pub async fn compute(context: &Arc<Context>, request: BooksPartRequest) -> Resul
     let (scan, begun) = (SlotScan::begin(context, request.slots, LEDGER_PART_CUSTOMERS).await?, Instant::now());
     let (mut reader, mut slots, mut covered) = (BillReader::default(), scan.slots().peekable(), scan.slot_count());
     let by_itself = InvoiceReader::new(context.client.clone(), context.offload());
+    let mut remainders = RemainderReader::default();
     while let Some(next) = slots.peek() {
         let done = u32::from(next.slot.0) - request.slots.unwrap_or_default().first;
         if done > 0 && (begun.elapsed() > PART_TIME || builder.rows() > PART_ROWS) {
@@ -62,7 +64,7 @@ pub async fn compute(context: &Arc<Context>, request: BooksPartRequest) -> Resul
         (reader, builder, waiting) = scan.on_worker(in_bulk).await?.map_err(ApiError::of_client)?;
         for (data, mut entries, others) in waiting {
             for at in others {
-                read_by_itself(&scan, &by_itself, &mut entries[at], &mut builder).await?;
+                read_by_itself(&scan, (&by_itself, &mut remainders), &mut entries[at], &mut builder).await?;
             }
             let finish = move |scan: &SlotScan| add_slot(scan, &data, &entries, &mut builder).map(|()| builder);
             builder = scan.on_worker(finish).await?.map_err(ApiError::of_client)?;
@@ -86,7 +88,7 @@ fn add_slot(scan: &SlotScan, data: &SlotData, entries: &[Entry], builder: &mut P
 /// A report never omits a bill: one that cannot be read makes it fail.
 async fn read_by_itself(
     scan: &SlotScan,
-    reader: &InvoiceReader,
+    (reader, remainders): (&InvoiceReader, &mut RemainderReader),
     entry: &mut Entry,
     builder: &mut PartBuilder,
 ) -> Result<(), ApiError> {
@@ -94,7 +96,11 @@ async fn read_by_itself(
     let Some(((customer, ..), id)) = bill_of(entry).zip(entry.bill_id()).filter(|_| builder.needs_bill(entry)) else {
         return Ok(());
     };
-    let invoice = reader.one(customer, &id).await.map_err(ApiError::of_client)?;
+    let mut invoice = reader.one(customer, &id).await.map_err(ApiError::of_client)?;
+    if builder.has_postings() {
+        reader.find_fee_shares(&mut invoice).await.map_err(ApiError::of_client)?;
+        remainders.complete(reader, &mut invoice).await.map_err(ApiError::of_client)?;
+    }
     builder.add_bill(entry, invoice, BillDetail::History).map(drop).map_err(ApiError::of_client)
 }
 

@@ -11,6 +11,7 @@ use reckoner_sdk::wire::profiles::bill_profile_in;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::issued_month::{IssuedMonth, ListedBill, MonthPages};
 use reckoner_shard::machine::plain_fold::PlainWriters;
@@ -104,6 +105,12 @@ impl BillReader {
             Some(credited) => Some(Box::new(self.invoice(bills, bills.find(bill.payer.as_str(), credited.number)?)?)),
             None => None,
         };
+        let mut amends = AmendedBills::default();
+        if has_late_discount(&body) {
+            let earlier = bills.listed.iter().filter(|other| other.payer == bill.payer && other.number < bill.number);
+            let earlier = earlier.map(|other| bills.month.body(other, context.catalogues.as_ref(), &mut self.writers));
+            amends.fee_shares = fee_shares(&body, &earlier.collect::<Option<Vec<_>>>()?);
+        }
         let hash = body.catalogue.hash;
         if let btree_map::Entry::Vacant(place) = self.sellers.entry(hash) {
             let document = CatalogueDocument::from_json(&context.blobs.get(&hash).ok()??).ok()?;
@@ -119,7 +126,7 @@ impl BillReader {
             seller: self.sellers[&hash].clone(),
             contract: None,
             refunds,
-            amends: AmendedBills::default(),
+            amends,
             invoice_numbers: BTreeMap::new(),
             recipient: None,
             is_shadow: false,

@@ -10,6 +10,7 @@ use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::codec;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::event::{Event, EventKind};
+use reckoner_shard::books::fee_shares::{FeeShares, credited_cycles, fee_shares, has_late_discount};
 use reckoner_shard::books::revenue::RevenueSums;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::issued_month::MonthPages;
@@ -50,9 +51,9 @@ pub struct RevenueReader<'a> {
 
 impl RecentRevenue {
     /// `None` if this node lacks the bill's catalogue, which names the sellers.
-    fn add(&mut self, context: &Context, body: &BillBody) -> Option<()> {
+    fn add(&mut self, context: &Context, body: &BillBody, shares: &FeeShares) -> Option<()> {
         let catalogue = context.catalogues.catalogue(&body.catalogue.hash)?;
-        self.sums.add_bill(body, &|service| catalogue.seller_of(service).is_some());
+        self.sums.add_bill_with(body, shares, &|service| catalogue.seller_of(service).is_some());
         Some(())
     }
 }
@@ -75,24 +76,49 @@ impl<'a> RevenueReader<'a> {
         ((recent, others), self.writers) =
             workers::run(self.context.workers.as_ref(), read).await.map_err(|lost| lost.to_string())?;
         for (cycle, bill) in others {
-            let body = self.by_itself(data, cycle, &bill).await;
-            recent.unreadable_bills += u64::from(body.and_then(|body| recent.add(self.context, &body)).is_none());
+            let read = self.by_itself(data, cycle, &bill).await;
+            let added = read.and_then(|(body, shares)| recent.add(self.context, &body, &shares));
+            recent.unreadable_bills += u64::from(added.is_none());
         }
         Ok(recent)
     }
 
-    /// Fetches from other nodes what is missing on this one.
-    async fn by_itself(&self, data: &SlotData, cycle: CycleId, (root, payer, number): &BillKey) -> Option<BillBody> {
+    /// A bill, with the shares that the earlier bills of its fees give its lines.
+    async fn by_itself(&self, data: &SlotData, cycle: CycleId, bill: &BillKey) -> Option<(BillBody, FeeShares)> {
+        let body = self.documents(data, (cycle, bill), |number| number == bill.2).await?.pop()?;
+        let mut earlier = Vec::new();
+        if has_late_discount(&body) {
+            earlier = self.documents(data, (cycle, bill), |number| number < bill.2).await?;
+        }
+        // The loss of an old bill must not keep later ones out of the totals.
+        for cycle in credited_cycles(&body) {
+            earlier.extend(self.documents(data, (cycle, bill), |_| true).await.unwrap_or_default());
+        }
+        let shares = fee_shares(&body, &earlier);
+        Some((body, shares))
+    }
+
+    /// Some of the documents that a bill's payer has in a cycle. Fetches from other nodes what is missing on this one.
+    async fn documents(
+        &self,
+        data: &SlotData,
+        (cycle, (root, payer, _)): (CycleId, &BillKey),
+        is_wanted: impl Fn(u64) -> bool,
+    ) -> Option<Vec<BillBody>> {
         let CyclesWith { cycles, mut in_page } =
             history::cycles_with(self.context, self.view, root, cycle).await.ok()?;
-        let mut bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle));
-        let hash = bills.find(|(_, own)| (&own.payer, own.number) == (payer, *number))?.1.body_hash;
-        drop(bills);
-        let bytes = match in_page.remove(&hash) {
-            Some(bytes) => bytes.into(),
-            None => contents::read(self.context, ContentId { cycle, slot: data.slot, hash }).await.ok()?,
-        };
-        workers::run(self.context.workers.as_ref(), move || codec::decode(&bytes).ok()).await.ok()?
+        let bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(_, bill)| bill);
+        let wanted = bills.filter(|bill| bill.payer == *payer && is_wanted(bill.number));
+        let hashes = Vec::from_iter(wanted.map(|bill| bill.body_hash));
+        let mut bodies = Vec::new();
+        for hash in hashes {
+            let bytes = match in_page.remove(&hash) {
+                Some(bytes) => bytes.into(),
+                None => contents::read(self.context, ContentId { cycle, slot: data.slot, hash }).await.ok()?,
+            };
+            bodies.push(workers::run(self.context.workers.as_ref(), move || codec::decode(&bytes).ok()).await.ok()??);
+        }
+        Some(bodies)
     }
 }
 
@@ -118,7 +144,7 @@ async fn recent_bills(context: &Arc<Context>, data: &SlotData) -> Result<BTreeMa
     Ok(bills)
 }
 
-/// The sums of the bills that this node's disk has, and the other bills.
+/// The sums of the bills that this node's disk has and that need no earlier ones, and the other bills.
 fn in_bulk(
     context: &Context,
     data: &SlotData,
@@ -138,7 +164,8 @@ fn in_bulk(
                 let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
                 month.body(listed, context.catalogues.as_ref(), writers)
             };
-            if body().and_then(|body| recent.add(context, &body)).is_none() {
+            let stands_alone = |body: &BillBody| !has_late_discount(body) && credited_cycles(body).is_empty();
+            if body().filter(stands_alone).and_then(|body| recent.add(context, &body, &FeeShares::new())).is_none() {
                 others.push((cycle, bill));
             }
         }

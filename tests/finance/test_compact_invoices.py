@@ -131,7 +131,7 @@ class CompactInvoices(TokenShopTest):
                 "Subscription | 1 | 33.00 | 20 % | 33.00",
                 "Subscription, unused 2026-09-11 – 2026-09-30 | -1 | 22.00 | 20 % | -22.00",
                 "Subscription 2026-09-11 – 2026-09-30 | 1 | 66.00 | 20 % | 66.00",
-                "Input tokens, free large | 10 000 000 tokens | 0.00 / 1M tokens | 20 % | 0.00",
+                "Input tokens, free 2026-09-01 – 2026-09-10 · large | 10 000 000 tokens | 0.00 / 1M tokens | 20 % | 0.00",
                 "Input tokens large | 20 000 000 tokens | 3.30 / 1M tokens | 20 % | 66.00",
                 "Output tokens large | 999 999 tokens | 16.50 / 1M tokens | 20 % | 16.50",
                 "Partner 10 % | | | 20 % | -15.95",

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::adjustments::commission::{has_commission, note_commission, return_commission};
 use super::adjustments::paid_terms::return_taxes;
 use super::adjustments::payments::PaymentNotes;
 use super::adjustments::return_stage::{Returns, give_back};
@@ -105,6 +106,11 @@ pub(super) fn fold_under<'a>(
         true => add_fees_and_returns(input, subscriber, &used, &mut charged)?,
         false => Default::default(),
     };
+    let (has_commission, commission_overflow) =
+        (has_commission(input, &used), || FoldError::Overflow { what: "a seller's commission".to_owned() });
+    if has_commission {
+        return_commission(input, contract, &used, &mut charged).ok_or_else(commission_overflow)?;
+    }
     let stages = contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages);
     let mut unpriced = unpriced;
     for (index, reason) in &charged.dropped {
@@ -145,6 +151,9 @@ pub(super) fn fold_under<'a>(
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;
     } else {
         notes(None).add(&mut drafts).ok_or_else(paid_overflow)?;
+    }
+    for draft in drafts.iter_mut().filter(|_| has_commission) {
+        note_commission(input, (&used, &charged.quantities), draft).ok_or_else(commission_overflow)?;
     }
     for (series, line) in settled {
         let draft = drafts.binary_search_by(|draft| draft.payer.cmp(used[series].payer)).ok();

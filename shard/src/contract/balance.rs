@@ -81,6 +81,7 @@ pub enum BalanceKind {
     /// What a million was in the currency of the bill that charged one of these. It names the charge and the currency.
     ExchangeRate,
     /// What a clause counted of a fee in advance or a pool of a contract year. It names the charge and a [`Tally`].
+    /// Names that start with `*/` are memos of commission and rounding.
     Tally,
     /// The amount of a credit, a prepayment or a discount with the top-ups that later cycles drew of. It names that
     /// balance. No bill posts it: a correction is told it beside what they drew.
@@ -359,6 +360,18 @@ impl BalanceKey {
         let (kind, _) = *KINDS.iter().find(|(_, own)| *own == name)?;
         let paid = if parts.next().is_some() { BalanceKind::PoolPaid } else { BalanceKind::PaidAhead };
         Some((BalanceKey { kind: paid, of: of.into(), ..self.clone() }, Tally { clause, kind }))
+    }
+
+    /// A memo: a number that later bills need, and that no clause owns. `field` must not be the name of a kind, or
+    /// [`BalanceKey::tally`] would read the memo as a tally.
+    pub(crate) fn memo((subject, field): (&str, &str), names: &[&str]) -> BalanceKey {
+        let of = names.iter().fold(format!("*/{subject}/{field}"), |of, name| of + "/" + &escaped(name));
+        BalanceKey::new(BalanceKind::Tally, &of)
+    }
+
+    pub(crate) fn is_memo(&self, subject: &str) -> bool {
+        let rest = || self.of.strip_prefix("*/")?.strip_prefix(subject);
+        self.kind == BalanceKind::Tally && rest().is_some_and(|rest| rest.starts_with('/'))
     }
 
     /// How the names of balances beside this charge end, so that a price and a subscription of one name are apart.

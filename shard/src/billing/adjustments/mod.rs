@@ -1,6 +1,7 @@
 //! Credits for charges on earlier bills: proration credits, annual rebates and credit notes.
 
 pub(super) mod already_refunded;
+pub(super) mod commission;
 pub(super) mod funders;
 pub(super) mod liability;
 pub mod paid_terms;

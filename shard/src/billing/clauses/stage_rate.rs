@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::derived::{DerivedLine, derived, overflow, tier_of};
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
+use crate::billing::adjustments::commission::reversed_sales;
 use crate::billing::body::bill::Source;
 use crate::billing::draft::{Draft, ItemIndex, Terms};
 use crate::billing::input::FoldError;
@@ -43,7 +44,7 @@ pub(super) struct AnnualProgress {
     balance: BalanceKey,
     /// What earlier cycles brought.
     before: i128,
-    /// Spend of other cycles that comes back, by the places of drafts.
+    /// Spend or a seller's sales of other cycles that come back, by the places of drafts.
     returned: Vec<(usize, i128)>,
     /// What the clause's steps had made of that spend. It comes back with it, so the ladder must not count it again.
     returned_steps: Money,
@@ -194,12 +195,34 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         for group in self.together(rate.per, drafts) {
             let (mut paid, ladders) = self.paid(clause, &group, drafts)?;
-            let progress = self.progress(clause, rate.yearly.as_ref(), rate.per, &group, drafts);
+            let mut progress = self.progress(clause, rate.yearly.as_ref(), rate.per, &group, drafts);
+            if let Some(progress) = &mut progress {
+                self.leave_out_reversed_sales(clause, progress, &group, drafts);
+            }
             let cut = cut(&rate.tiers, progress, &mut paid, &ladders, drafts);
             let Cuts { runs, .. } = cut.ok_or_else(|| overflow(clause))?;
             self.price(clause, rate, &runs, paid, drafts)?;
         }
         Ok(())
+    }
+
+    /// Sales that a seller's cycle reverses no longer count towards the year's tiers.
+    fn leave_out_reversed_sales(
+        &self,
+        clause: &Clause,
+        progress: &mut AnnualProgress,
+        group: &[usize],
+        drafts: &[Draft<'_>],
+    ) {
+        let Some(year) = progress.balance.period else { return };
+        for (position, draft) in group.iter().map(|position| (*position, &drafts[*position])) {
+            for (item, index) in draft.items.iter().enumerate() {
+                let sales = reversed_sales(draft, &self.used[*index], year);
+                if sales > 0 && self.holds(clause, draft, item) {
+                    progress.returned.push((position, sales.min(progress.before - progress.returned()).max(0)));
+                }
+            }
+        }
     }
 
     /// The paid lines of a pool, and the public ladders that they are on, in the order of their first lines.

@@ -16,6 +16,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::sellers::COMMISSION;
 
 /// Billing runs with bills of one hierarchy that are in memory: a hundred a day. They leave with their cycle.
 pub const OFF_CYCLE_MAX: usize = 10_000;
@@ -293,6 +294,8 @@ impl Cycles {
             }
             // Any allowance may have stepped in where another was used up.
             _ if key.kind == BalanceKind::Allowance => Some(BalanceKey::new(key.kind, "")),
+            // A reversal of sales may move to a lot that it has not used yet.
+            _ if key.is_memo(COMMISSION) => Some(BalanceKey::new(key.kind, COMMISSION)),
             _ => matches!(key.kind, BalanceKind::Spend | BalanceKind::Units | BalanceKind::CarriedOver)
                 .then(|| key.clone()),
         };

@@ -8,10 +8,11 @@ use super::adjustments::paid_terms::exchange_of;
 use super::body::bill::{
     BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
 };
-use super::clauses::tax_lines::{converted_payable, is_prorated_fraction, without_error};
+use super::clauses::tax_lines::{converted_payable, without_error};
 use super::draft::{Charge, Draft};
 use super::fold_memory::{FoldMemory, SharedParts, share};
 use super::input::{FoldError, FoldInput};
+use super::rating::precision::reliable_decimals;
 use super::rating::usage_stage::PricedSeries;
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::contract::terms::Contract;
@@ -51,6 +52,8 @@ impl<'a> BillBuilder<'a> {
         is_last: bool,
     ) -> Result<BillBody, FoldError> {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
+        let decimals =
+            reliable_decimals(self.input, self.used, draft).map(|kept| kept.max(catalogue.rounding.decimals));
         let (payer, mut lines) = (draft.payer, std::mem::take(&mut draft.lines));
         let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
 
@@ -59,8 +62,7 @@ impl<'a> BillBuilder<'a> {
         let by_item = checked_sum(draft.net.iter().copied()).ok_or_else(overflow)?;
         assert!(total == by_item, "lines and items sum to the same total");
         let exchange = exchange_of(self.input, payer);
-        let has_fractions = lines.iter().any(|line| is_prorated_fraction(self.input, self.used, draft, line));
-        let exact = if has_fractions { without_error(total, &lines, &catalogue.rounding) } else { Some(total) };
+        let exact = decimals.map_or(Some(total), |decimals| without_error(total, &lines, decimals));
         let payable = match (&exchange, exact.ok_or_else(overflow)?) {
             (Some(exchange), exact) => converted_payable(self.input, exchange, (exact, &lines)),
             (None, exact) => catalogue.rounding.round(exact).and_then(|payable| round_to(payable, total, &mut lines)),

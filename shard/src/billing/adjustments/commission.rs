@@ -77,8 +77,8 @@ pub(in crate::billing) fn return_commission<'a>(
         open.sort_by_key(|(position, period, _)| (Reverse(period.from), position.len(), *position));
         let mut by_rate = BTreeMap::<Rate, (i128, i128)>::new();
         for (position, period, sales) in open {
-            let keys = [SALES, CHARGED]
-                .map(|field| BalanceKey { period: Some(period), ..lot_key(series, field, position) });
+            let keys =
+                [SALES, CHARGED].map(|field| BalanceKey { period: Some(period), ..lot_key(series, field, position) });
             let (units, commission) = (rest.min(sales.0), amount_of(&input.balances, &keys[1]));
             let share = Money(multiply_divide(commission.0, units, sales.0, Rounding::HalfUp)?);
             let amount = input.catalogue.rounding.of_line(share)?.min(commission);

@@ -13,6 +13,7 @@ use crate::billing::body::bill::{Line, Source};
 use crate::billing::clauses::tax_lines::TaxLines;
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::{FoldError, FoldInput};
+use crate::billing::rating::precision::RELIABLE_DECIMALS;
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
 use crate::contract::terms::Mechanism;
@@ -134,7 +135,7 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<
         }
     }
     let mut tax_lines = TaxLines::new(input, exchange_of(input, draft.payer));
-    tax_lines.has_fractions = true;
+    tax_lines.decimals = Some(RELIABLE_DECIMALS);
     for ((PaidTax { clause, text, share }, service, included), base) in bases {
         let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
         let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);

@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 
 use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
-use super::tax_lines::{TaxLines, is_fraction, is_prorated_fraction};
+use super::tax_lines::TaxLines;
 use crate::base::money::{Money, Rate};
 use crate::base::text::compare_texts;
 use crate::billing::adjustments::paid_terms::exchange_of;
@@ -16,6 +16,7 @@ use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
+use crate::billing::rating::precision::{RELIABLE_DECIMALS, is_fraction, reliable_decimals};
 use crate::billing::rating::usage_stage::ChargeReason;
 use crate::contract::scope::Subject;
 use crate::contract::tax::Tax;
@@ -55,8 +56,8 @@ impl Terms<'_> {
                     && line.stage != Stage::Tax
                     && is_fraction(line.amount)
             };
-            let is_prorated = |line: &Line| is_prorated_fraction(self.input, self.used, draft, line);
-            lines.has_fractions = draft.lines.iter().any(|line| is_divided(line) || is_prorated(line));
+            lines.decimals = reliable_decimals(self.input, self.used, draft)
+                .or_else(|| draft.lines.iter().any(is_divided).then_some(RELIABLE_DECIMALS));
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let add = |line: Line| {

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::billing::body::bill::{FIRST_MACHINE, Line, Source};
-use crate::billing::draft::Draft;
 use crate::billing::input::FoldInput;
-use crate::billing::rating::usage_stage::PricedSeries;
+use crate::billing::rating::precision::{RELIABLE_DECIMALS, is_fraction};
 use crate::contract::currency::{Exchange, PAYABLE_MAX};
 use crate::pricing::document::TaxRounding;
 use crate::pricing::order::Stage;
@@ -17,9 +15,6 @@ use crate::pricing::rounding::RoundingRule;
 
 /// A tax is rounded in the catalogue's currency if the smallest payable amount is worth more than this in it.
 const STEP_WORTH_MAX: Money = Money(power_of_ten(18));
-
-/// A tax or a total with fractions is first rounded to these decimals, so that their error cannot decide a tie.
-const EXACT_DECIMALS: i32 = 9;
 
 /// One rate of a clause, and all the tax that its bases have in them.
 type RateKey = (ClauseId, Arc<str>, Rate, Option<Rate>);
@@ -31,8 +26,8 @@ pub(in crate::billing) struct TaxLines {
     converted: Option<(RoundingRule, Rate)>,
     /// Machine version 1 left out a tax of zero, and took every base as exact.
     is_current: bool,
-    /// The bases may have rounded fractions in them, such as a third of a fee.
-    pub has_fractions: bool,
+    /// The reliable decimals of the bases, if they may have rounded fractions in them, such as a third of a fee.
+    pub decimals: Option<i32>,
     /// The base of each rate so far, if a rate is rounded once. A line then has what its base adds to the rate's tax.
     bases: Option<Vec<(RateKey, Money)>>,
 }
@@ -45,7 +40,7 @@ impl TaxLines {
         let converted = converted
             .filter(|(rule, rate)| unconverted(Money(rule.step()), *rate).is_some_and(|own| own <= STEP_WORTH_MAX));
         let bases = (input.catalogue.tax_rounding == TaxRounding::PerRate).then(Vec::new);
-        TaxLines { rule, converted, is_current, has_fractions: false, bases }
+        TaxLines { rule, converted, is_current, decimals: None, bases }
     }
 
     /// Gives a line its tax, of its base at its rate, and hands it to `take`. If the base has taxes of `included` in
@@ -82,12 +77,11 @@ impl TaxLines {
     /// The tax in the catalogue's currency. Converted, it is a whole number of the bill's minor units.
     #[inline]
     fn tax_of(&self, base: Money, share: Rate, included: Rate) -> Option<Money> {
-        let is_exact = !(self.has_fractions && self.is_current && is_fraction(base));
-        let tax = |rule: RoundingRule, base: Money| match is_exact {
-            true => rule.share_within(base, share, included),
-            false => {
-                let precise =
-                    RoundingRule { mode: Rounding::HalfUp, decimals: EXACT_DECIMALS.max(rule.decimals), ..rule };
+        let has_error = |decimals: &i32| self.is_current && (is_fraction(base) || *decimals < RELIABLE_DECIMALS);
+        let tax = |rule: RoundingRule, base: Money| match self.decimals.filter(has_error) {
+            None => rule.share_within(base, share, included),
+            Some(decimals) => {
+                let precise = RoundingRule { mode: Rounding::HalfUp, decimals: decimals.max(rule.decimals), ..rule };
                 rule.round(precise.share_within(base, share, included)?)
             }
         };
@@ -99,35 +93,10 @@ impl TaxLines {
     }
 }
 
-/// Whether an amount has more than 10 decimals, as the rounded result of a division does.
-pub(super) fn is_fraction(amount: Money) -> bool {
-    amount.0 % 100 != 0
-}
-
-/// Whether a line is a fee or a prorated tier, and its amount is the rounded result of a division.
-#[inline]
-pub(in crate::billing) fn is_prorated_fraction(
-    input: &FoldInput<'_>,
-    used: &[PricedSeries<'_>],
-    draft: &Draft<'_>,
-    line: &Line,
-) -> bool {
-    let catalogue = input.catalogue;
-    let has_prorated_tiers = |index: &usize| catalogue.price(catalogue.sku(used[*index].sku).price).prorates;
-    let is_prorated = match line.source {
-        Source::Fee { .. } => true,
-        Source::Price { .. } => {
-            line.item.and_then(|item| draft.items.get(item as usize)).is_some_and(has_prorated_tiers)
-        }
-        _ => false,
-    };
-    is_prorated && input.machine >= THIRD_MACHINE && is_fraction(line.amount)
-}
-
-/// A total without the error that fractions have left in its net amount. `None` on overflow.
-pub(in crate::billing) fn without_error(total: Money, lines: &[Line], rule: &RoundingRule) -> Option<Money> {
+/// A total whose net amount is rounded to its reliable `decimals`. `None` on overflow.
+pub(in crate::billing) fn without_error(total: Money, lines: &[Line], decimals: i32) -> Option<Money> {
     let taxes = checked_sum(lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| line.amount))?;
-    total.checked_sub(taxes)?.round(EXACT_DECIMALS.max(rule.decimals), Rounding::HalfUp)?.checked_add(taxes)
+    total.checked_sub(taxes)?.round(decimals, Rounding::HalfUp)?.checked_add(taxes)
 }
 
 /// Adds to the base of a rate, and answers what that was before.

@@ -8,10 +8,12 @@ use smallvec::SmallVec;
 
 use super::attribute::{in_steps, prorata, prorata_parts};
 use super::measure::{MeasuredSeries, Window};
+use super::precision::decimals_of_tier;
 use super::usage_stage::{ChargePart, ChargeReason, Members, PoolKeys, UsageStage, sum};
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
-use crate::base::wide::power_of_ten;
+use crate::base::wide::{Rounding, power_of_ten};
 use crate::billing::body::bill::{PoolSlice, PricePart, Source, Tier};
 use crate::billing::input::FoldError;
 use crate::pricing::catalogue::{Price, PriceIndex, ReachedBy};
@@ -391,6 +393,12 @@ impl<'a> UsageStage<'a> {
     fn round_charge(&mut self, first: usize, price: &PriceId) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {price}") };
         let rule = self.catalogue.rounding;
+        let tiers = self.charges[first..].iter().filter(|charge| matches!(charge.source, Source::Price { .. }));
+        let of_tier = |charge: &ChargePart| {
+            let numbers = (Quantity(charge.quantity?), charge.rate?, Money(charge.amount));
+            decimals_of_tier(self.catalogue, &self.used[charge.item], numbers)
+        };
+        let decimals = tiers.filter_map(of_tier).min().filter(|_| self.context.machine >= THIRD_MACHINE);
         let charges = &mut self.charges[first..];
         // Ties go by account id, then SKU: the members' order before the tiers'.
         charges.sort_by_key(|charge| charge.item);
@@ -398,7 +406,9 @@ impl<'a> UsageStage<'a> {
         let is_one = |a: &ChargePart, b: &ChargePart| a.item == b.item;
         let sums = charges.chunk_by(is_one).map(|own| sum(&of_item(own))).collect::<Option<Vec<i128>>>();
         let sums = sums.ok_or_else(overflow)?;
-        let total = rule.round(Money(sum(&sums).ok_or_else(overflow)?)).ok_or_else(overflow)?;
+        let total = Money(sum(&sums).ok_or_else(overflow)?)
+            .round(decimals.unwrap_or(SCALE as i32).max(rule.decimals), Rounding::HalfUp);
+        let total = total.and_then(|total| rule.round(total)).ok_or_else(overflow)?;
         for (own, part) in charges.chunk_by_mut(is_one).zip(in_steps(total.0, rule.step(), &sums)) {
             let parts = in_steps(part, rule.step(), &of_item(own));
             own.iter_mut().zip(parts).for_each(|(charge, part)| charge.amount = part);

@@ -7,6 +7,7 @@ pub(super) mod charge_part;
 mod convert;
 pub mod measure;
 mod part;
+pub(super) mod precision;
 pub(super) mod rating_input;
 mod records;
 mod time_weighted_tiers;

@@ -21,7 +21,7 @@ use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
 use super::returned::{ReturnedCharges, charge_deficit, give_back};
-use super::rounding::{decimals, is_prorated_fraction, payable_of};
+use super::rounding::{decimals, payable_of, reliable_decimals};
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
 use super::usage::usage_lines;
@@ -285,11 +285,11 @@ pub fn fold(
     for (payer, (total, payable)) in &mut bills.payers {
         *total = bills.lines.iter().filter(|line| line.payer == *payer).map(|line| &line.amount).total();
 
-        // The last digits of prorated fractions must not decide a tie.
+        // The last digits of fractions must not decide a tie.
         let mut exact = total.clone();
-        if bills.lines.iter().any(|line| line.payer == *payer && is_prorated_fraction(catalogue, line)) {
+        if let Some(kept) = reliable_decimals(catalogue, bills.lines.iter().filter(|line| line.payer == *payer)) {
             let tax: Exact = taxes.iter().filter(|(taxed, _)| taxed == payer).map(|(_, tax)| tax).total();
-            exact = rounded(&(exact - &tax), decimals(catalogue).max(9)) + tax;
+            exact = rounded(&(exact - &tax), decimals(catalogue).max(kept)) + tax;
         }
         *payable = payable_of(catalogue, &exact);
         if let Some(exchange) = exchange(payer) {

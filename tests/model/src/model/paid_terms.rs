@@ -102,7 +102,7 @@ pub fn return_taxes(draft: &mut Draft<'_>) {
             (draft.catalogue, (draft.exchange)(&payer)),
             format!("{payer} {clause} {rate}"),
             &share,
-            (-base, true),
+            (-base, Some(9)),
         );
         if !tax.is_zero() {
             draft.charge_tax(&json!({ "id": clause }), &payer, &service, tax);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::exact::{Exact, Total as _, rounded, rounded_by, ten_to};
+use super::exact::{Exact, Total as _, rounded, rounded_by, ten_to, whole};
 use super::line::Line;
-use super::series::{Series, list, text};
+use super::series::{Series, list, number, selects, text, without_attributes};
 
 /// Decimals of every amount and quantity.
 pub const SCALE: i32 = 12;
@@ -32,14 +32,26 @@ pub fn payable_of(catalogue: &Value, amount: &Exact) -> Exact {
     rounded_by(amount, decimals(catalogue), text(&catalogue["rounding"]["mode"], "half_up"))
 }
 
-/// Whether a line is a fee or a prorated tier with more than 10 decimals.
-pub fn is_prorated_fraction(catalogue: &Value, line: &Line) -> bool {
-    let is_prorated_tier = || {
-        let sku = list(catalogue, "skus").iter().find(|sku| sku["id"] == line.sku);
-        let mut prices = list(catalogue, "prices").iter().filter(|price| price["prorate"] == "ladder");
-        line.origin.parse::<u32>().is_ok() && sku.is_some_and(|sku| prices.any(|price| price["id"] == sku["price"]))
+/// The reliable decimals of a sum of lines, if it has a fee, a prorated tier or converted units with more than 10.
+pub fn reliable_decimals<'l>(catalogue: &Value, lines: impl Iterator<Item = &'l Line>) -> Option<i32> {
+    let is_fraction = |number: &Exact| rounded(number, 10) != *number;
+    let of_line = |line: &Line| {
+        if line.origin.starts_with("fee:") {
+            return is_fraction(&line.amount).then_some(9);
+        }
+        line.origin.parse::<u32>().ok()?;
+        let sku = list(catalogue, "skus").iter().find(|sku| sku["id"] == line.sku)?;
+        if list(catalogue, "prices").iter().any(|price| price["id"] == sku["price"] && price["prorate"] == "ladder") {
+            return is_fraction(&line.amount).then_some(9);
+        }
+        let meter = list(catalogue, "meters").iter().find(|meter| selects(meter, &without_attributes(&line.series)));
+        let is_converted = number(&sku["convert"]["divide"], "1") != whole(1)
+            || sku["convert"]["by_hours_of_cycle"] == true
+            || meter.is_some_and(|meter| meter["aggregation"] == "time_weighted");
+        let lost = (2..6).filter(|digits| line.rate > ten_to(*digits)).count() as i32;
+        (is_converted && (is_fraction(&line.amount) || is_fraction(&line.quantity))).then_some(9 - lost)
     };
-    rounded(&line.amount, 10) != line.amount && (line.origin.starts_with("fee:") || is_prorated_tier())
+    lines.filter_map(of_line).min()
 }
 
 /// Whether every charge and every derived line is rounded, not only the payable.
@@ -59,7 +71,8 @@ pub fn round_together(catalogue: &Value, lines: &mut [Line]) {
         whose.entry(item).or_default().push(at);
     }
     let paid: Vec<Exact> = whose.values().map(|own| own.iter().map(|at| &lines[*at].amount).total()).collect();
-    let total = payable_of(catalogue, &paid.iter().total());
+    let kept = reliable_decimals(catalogue, lines.iter()).unwrap_or(SCALE).max(decimals(catalogue));
+    let total = payable_of(catalogue, &rounded(&paid.iter().total(), kept));
     for (own, part) in whose.into_values().zip(brought_to(&total, &paid, decimals(catalogue))) {
         let amounts: Vec<Exact> = own.iter().map(|at| lines[*at].amount.clone()).collect();
         for (at, part) in own.into_iter().zip(brought_to(&part, &amounts, decimals(catalogue))) {

@@ -8,7 +8,7 @@ use crate::model::currency::Exchange;
 use crate::model::draft::{Draft, Item, in_scope};
 use crate::model::exact::{Exact, rounded, rounded_by, whole};
 use crate::model::line::Line;
-use crate::model::rounding::{SCALE, is_prorated_fraction, payable_of};
+use crate::model::rounding::{SCALE, payable_of, reliable_decimals};
 use crate::model::series::{list, number, text};
 
 /// How the bill of a payer is converted.
@@ -29,20 +29,22 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let is_divided = |line: &&Line| {
         let is_derived = line.origin.starts_with("fee:") || line.origin.starts_with("clause:");
         is_derived && !draft.is_by(line, &["tax"]) && rounded(&line.amount, 10) != line.amount
-            || is_prorated_fraction(draft.catalogue, line)
     };
-    let with_fractions: Vec<&String> = draft.lines.iter().filter(is_divided).map(|line| &line.payer).collect();
-    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges, &with_fractions) {
+    let decimals = |payer: &str| {
+        let lines = || draft.lines.iter().filter(|line| line.payer == payer);
+        reliable_decimals(draft.catalogue, lines()).or(lines().find(is_divided).map(|_| 9))
+    };
+    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges, &decimals) {
         draft.charge_tax(clause, &payer, &service, tax);
     }
 }
 
-/// Payer, service and amount of each tax on some charges. Payers `with_fractions` have a divided fee or discount.
+/// Payer, service and amount of each tax on some charges. `decimals` are the reliable ones of a payer with fractions.
 pub fn by_service<'i>(
     (catalogue, exchange): (&Value, ExchangeOf<'_>),
     clause: &Value,
     charges: impl Iterator<Item = (&'i Item, Exact)>,
-    with_fractions: &[&String],
+    decimals: &dyn Fn(&str) -> Option<i32>,
 ) -> Vec<(String, String, Exact)> {
     let (rates, mut bases) = (list(clause, "rates"), BTreeMap::<(String, usize, String), Exact>::new());
     for (own, amount) in charges {
@@ -53,12 +55,7 @@ pub fn by_service<'i>(
     let mut taxes = Taxes::default();
     let tax = |((payer, rate, service), base): ((String, usize, String), Exact)| {
         let (name, share) = (text(&rates[rate]["name"], ""), number(&rates[rate]["percent"], "0") / whole(100));
-        let tax = taxes.add(
-            (catalogue, exchange(&payer)),
-            format!("{payer} {name}"),
-            &share,
-            (base, with_fractions.contains(&&payer)),
-        );
+        let tax = taxes.add((catalogue, exchange(&payer)), format!("{payer} {name}"), &share, (base, decimals(&payer)));
         (payer, service, tax)
     };
     bases.into_iter().map(tax).collect()
@@ -76,11 +73,12 @@ impl Taxes {
         (catalogue, exchange): (&Value, Option<Exchange>),
         name: String,
         share: &Exact,
-        (base, has_fractions): (Exact, bool),
+        (base, decimals): (Exact, Option<i32>),
     ) -> Exact {
         // The last digits of a fraction must not decide a tie.
-        let precise = |base: &Exact, tax: Exact| {
-            if !has_fractions || rounded(base, 10) == *base { tax } else { rounded(&tax, 9) }
+        let precise = |base: &Exact, tax: Exact| match decimals {
+            Some(kept) if kept < 9 || rounded(base, 10) != *base => rounded(&tax, kept),
+            _ => tax,
         };
         let tax = |base: &Exact| match &exchange {
             Some(own) => {

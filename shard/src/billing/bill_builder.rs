@@ -5,6 +5,7 @@ use std::sync::Arc;
 use smallvec::{SmallVec, smallvec};
 
 use super::adjustments::paid_terms::exchange_of;
+use super::adjustments::return_rounding::ReturnRounding;
 use super::body::bill::{
     BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, SharedPool, Source, UnpricedUsage,
 };
@@ -15,6 +16,7 @@ use super::input::{FoldError, FoldInput};
 use super::rating::precision::reliable_decimals;
 use super::rating::usage_stage::PricedSeries;
 use crate::base::money::{Money, Quantity, checked_sum};
+use crate::contract::currency::Exchange;
 use crate::contract::terms::Contract;
 use crate::pricing::order::Stage;
 use crate::pricing::rounding::RoundingRule;
@@ -63,11 +65,11 @@ impl<'a> BillBuilder<'a> {
         assert!(total == by_item, "lines and items sum to the same total");
         let exchange = exchange_of(self.input, payer);
         let exact = decimals.map_or(Some(total), |decimals| without_error(total, &lines, decimals));
-        let payable = match (&exchange, exact.ok_or_else(overflow)?) {
-            (Some(exchange), exact) => converted_payable(self.input, exchange, (exact, &lines)),
-            (None, exact) => catalogue.rounding.round(exact).and_then(|payable| round_to(payable, total, &mut lines)),
-        };
+        let payable = exact.and_then(|exact| self.payable(draft, exchange.as_ref(), (exact, &lines)));
         let payable = payable.ok_or_else(overflow)?;
+        if exchange.is_none() {
+            round_to(payable, total, &mut lines).ok_or_else(overflow)?;
+        }
         let whole = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
         let due = if exchange.is_some() { total } else { payable };
         assert!(whole == due, "all lines sum to the payable, or to what is converted");
@@ -107,6 +109,26 @@ impl<'a> BillBuilder<'a> {
             already_refunded: Money::ZERO,
             payable,
         })
+    }
+
+    /// Converts or rounds the `exact` total. `None` on overflow.
+    #[inline]
+    fn payable(
+        &self,
+        draft: &mut Draft<'_>,
+        exchange: Option<&Exchange>,
+        (exact, lines): (Money, &[Line]),
+    ) -> Option<Money> {
+        let payable = match exchange {
+            Some(exchange) => converted_payable(self.input, exchange, (exact, lines))?,
+            None => self.input.catalogue.rounding.round(exact)?,
+        };
+        if let Some(rounding) = ReturnRounding::new(self.input, exchange).filter(|_| !draft.returned.is_empty()) {
+            let taxes = checked_sum(lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| line.amount))?;
+            rounding.post_net(draft, (exact, taxes), payable)?;
+        }
+        draft.returned.clear();
+        Some(payable)
     }
 
     /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.

@@ -176,6 +176,9 @@ const PAYMENTS: [[BalanceKind; 4]; 2] = [
 /// Ends the name of a payment from a balance that each payer has for itself.
 const OF_PAYER: &str = "/payer";
 
+/// The subject of the memos that say how a bill has rounded an amount.
+pub(crate) const ROUNDING: &str = "rounding";
+
 /// How far the pool of a contract year has come.
 const POOL_PROGRESS: [BalanceKind; 7] = {
     use BalanceKind::{PoolCharge, PoolCost, PoolFree, PoolHeld, PoolMinimum, PoolShortfall, PoolUnits};
@@ -367,6 +370,12 @@ impl BalanceKey {
     pub(crate) fn memo((subject, field): (&str, &str), names: &[&str]) -> BalanceKey {
         let of = names.iter().fold(format!("*/{subject}/{field}"), |of, name| of + "/" + &escaped(name));
         BalanceKey::new(BalanceKind::Tally, &of)
+    }
+
+    /// Whether it records how a bill has rounded a top-up or an automatic credit.
+    #[doc(hidden)]
+    pub fn is_rounding(&self) -> bool {
+        self.is_memo(ROUNDING)
     }
 
     pub(crate) fn is_memo(&self, subject: &str) -> bool {

@@ -118,9 +118,9 @@ impl ComparedBills {
                 shown.unpriced.push((series_of(&item.series), item.reason.name().to_owned(), counted));
             }
         }
-        // The value of prepayments is checked in the journal.
+        // The value of prepayments is checked in the journal, and rounding by the sums of whole years.
         let mut posted = postings(bills);
-        posted.retain(|own| !own.balance.is_valuation());
+        posted.retain(|own| !own.balance.is_valuation() && !own.balance.is_rounding());
         shown.postings = posted.iter().map(|own| (own.balance.to_string(), exact(&own.amount.to_string()))).collect();
         shown.sorted()
     }

@@ -7,6 +7,7 @@ pub(super) mod liability;
 pub mod paid_terms;
 pub(super) mod payments;
 pub mod refund;
+pub(super) mod return_rounding;
 pub mod return_stage;
 pub mod returned;
 pub(super) mod tallies;

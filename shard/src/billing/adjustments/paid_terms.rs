@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use super::return_rounding::{ReturnRounding, included_rate};
 use super::returned::{PaidTax, ReturnedCharge};
 use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, ClauseId};
-use crate::base::money::{Money, Rate};
+use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::clauses::tax_lines::TaxLines;
@@ -124,26 +125,30 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<
     if draft.returned.is_empty() {
         return Ok(());
     }
-    let mut bases: BTreeMap<(PaidTax, Box<str>, Rate), Money> = BTreeMap::new();
+    let mut bases: BTreeMap<(PaidTax, &str, Rate), Vec<&ReturnedCharge<'_>>> = BTreeMap::new();
     let overflow = || FoldError::Overflow { what: "the tax on proration credits and rebates".to_owned() };
-    for ReturnedCharge { service, amount, taxes, .. } in std::mem::take(&mut draft.returned) {
-        let included = Rate(taxes.iter().map(|tax| (-tax.share.0).max(0)).sum());
+    let (returned, exchange) = (draft.returned.clone(), exchange_of(input, draft.payer));
+    for credit @ ReturnedCharge { service, taxes, .. } in &returned {
         // A share of zero is left by a rate that a further bill has replaced. Machine version 2 printed it.
-        for tax in taxes.into_iter().filter(|tax| !tax.share.is_zero() || input.machine < THIRD_MACHINE) {
-            let base = bases.entry((tax, service.clone(), included)).or_default();
-            *base = base.checked_sub(amount).ok_or_else(overflow)?;
+        for tax in taxes.iter().filter(|tax| !tax.share.is_zero() || input.machine < THIRD_MACHINE) {
+            bases.entry((tax.clone(), service, included_rate(taxes))).or_default().push(credit);
         }
     }
-    let mut tax_lines = TaxLines::new(input, exchange_of(input, draft.payer));
+    let mut tax_lines = TaxLines::new(input, exchange.clone());
     tax_lines.decimals = Some(RELIABLE_DECIMALS);
-    for ((PaidTax { clause, text, share }, service, included), base) in bases {
+    for ((tax, service, included), credits) in bases {
+        let PaidTax { clause, text, share } = tax.clone();
+        let base = -checked_sum(credits.iter().map(|credit| credit.amount)).ok_or_else(overflow)?;
         let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
         let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);
         let line = Line { id: 0, stage, item: None, source, quantity: None, rate, amount, pool: None, slice: None };
         let (payer, included, mut lines) = (draft.payer, Some(included).filter(|_| share < Rate::ZERO), Vec::new());
         tax_lines.add(line, included, |line| lines.push(line)).ok_or_else(overflow)?;
+        if let Some((rounding, line)) = ReturnRounding::new(input, exchange.as_ref()).zip(lines.first()) {
+            rounding.post_tax(draft, &credits, (&tax, line.amount)).ok_or_else(overflow)?;
+        }
         for line in lines {
-            draft.charge(payer, &service, &clause, line)?;
+            draft.charge(payer, service, &clause, line)?;
         }
     }
     Ok(())

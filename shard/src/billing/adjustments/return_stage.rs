@@ -178,15 +178,24 @@ impl<'a> ReturnStage<'_, 'a> {
         // The rest is worth what was paid, and its taxes come with it.
         let terms = &input.balances;
         let mut rest = back.checked_sub(refunded)?;
+        let mut exact = rest;
         if let Some(exchange) = exchange_of(input, payer) {
             let more = exchange_difference(terms, balance, Some(&exchange), rest);
+            exact = exact.checked_add(more)?;
             let more = -input.catalogue.rounding.of_line(-more)?;
             let end = ReturnsTo { stage: Stage::Usage, clause: exchange.clause, text: AT_RATE_OF_THEN };
             self.settle(item, end, -rest, -more)?;
             rest = rest.checked_add(more)?;
         }
-        let taxes = taxes_of(terms, balance);
-        self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes, plan });
+        let (taxes, payment) = (taxes_of(terms, balance), Some((balance.clone(), exact)));
+        self.returns.in_money.push(ReturnedCharge {
+            payer,
+            service: service.into(),
+            amount: rest,
+            taxes,
+            plan,
+            payment,
+        });
         Some(())
     }
 

@@ -60,6 +60,8 @@ pub struct ReturnedCharge<'a> {
     pub taxes: Vec<PaidTax>,
     /// The plan subscription whose other fees it pays first.
     pub(in crate::billing) plan: Option<&'a str>,
+    /// The payment that it credits, and `amount` with an exchange difference that is not rounded.
+    pub(in crate::billing) payment: Option<(BalanceKey, Money)>,
 }
 
 /// What is taken back of what one cycle was charged.

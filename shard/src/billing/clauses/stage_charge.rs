@@ -476,6 +476,7 @@ impl<'a> Terms<'a> {
         let (payer, service) = (draft.payer, clause.id.as_str());
         let exchange = exchange_of(self.input, payer);
         let more = exchange_difference(balances, shortfall, exchange.as_ref(), rest);
+        let exact = rest.checked_add(more).ok_or_else(overflow)?;
         let more = self.round_off(more).ok_or_else(overflow)?;
         if !more.is_zero() {
             let (stage, text) = (Some(Stage::Shortfall), Some(AT_RATE_OF_THEN.into()));
@@ -490,6 +491,7 @@ impl<'a> Terms<'a> {
             amount,
             taxes: taxes_of(balances, shortfall),
             plan: None,
+            payment: (rest > Money::ZERO).then(|| (shortfall.clone(), exact)),
         });
         Ok(())
     }

@@ -247,9 +247,11 @@ pub(super) fn differences(
 }
 
 /// Whether a body is issued: a difference that changes nothing is not. A balance for later bills is never lost,
-/// also where nothing is charged.
+/// also where nothing is charged, unless it only says how an earlier bill has rounded.
 pub(crate) fn is_issued(body: &BillBody) -> bool {
-    body.difference.is_none() || !body.lines.is_empty() || !body.balances.is_empty()
+    body.difference.is_none()
+        || !body.lines.is_empty()
+        || body.balances.iter().any(|posting| !posting.key.is_rounding())
 }
 
 /// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.

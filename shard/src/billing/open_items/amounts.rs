@@ -32,6 +32,17 @@ pub(in crate::billing) struct TaxKey {
     pub rate: Option<Rate>,
 }
 
+impl TaxKey {
+    pub fn of(tax: &PaidTax) -> TaxKey {
+        let rate = Some(Rate(tax.share.0.abs()));
+        TaxKey { clause: tax.clause.clone(), text: tax.text.clone(), is_in_prices: false, rate }
+    }
+
+    pub fn in_prices(&self) -> TaxKey {
+        TaxKey { is_in_prices: true, rate: None, ..self.clone() }
+    }
+}
+
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(in crate::billing) struct TaxAmount {
     pub base: i128,
@@ -307,15 +318,13 @@ pub(in crate::billing) fn with_taxes(billed: &BillBody, nets: &ByCharge, taxes: 
     let whole = Rate::ONE.0 + taxes.iter().map(|tax| (-tax.share.0).max(0)).sum::<i128>();
     for service in all.0.values_mut() {
         let net = service.gross();
-        for PaidTax { clause, text, share } in taxes {
+        for tax @ PaidTax { share, .. } in taxes {
             let (rate, divisor) = (share.0.abs(), if share.0 < 0 { whole } else { Rate::ONE.0 });
             let amount = unit.round(multiply_divide(net, rate, divisor, Rounding::HalfUp)?);
             let base = multiply_divide(net, Rate::ONE.0, divisor, Rounding::HalfUp)?;
-            let key =
-                TaxKey { clause: clause.clone(), text: text.clone(), is_in_prices: false, rate: Some(Rate(rate)) };
+            let key = TaxKey::of(tax);
             if share.0 < 0 {
-                let in_prices = TaxKey { is_in_prices: true, rate: None, ..key.clone() };
-                service.taxes.insert(in_prices, TaxAmount { base: net, amount: -amount });
+                service.taxes.insert(key.in_prices(), TaxAmount { base: net, amount: -amount });
             }
             service.taxes.insert(key, TaxAmount { base, amount });
         }

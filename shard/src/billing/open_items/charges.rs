@@ -3,8 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of, with_taxes};
+use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of};
+use super::automatic_credit::AutomaticCredit;
 use super::fee_key::fee_key;
+use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Rate};
 use crate::billing::adjustments::already_refunded::ALREADY_REFUNDED;
 use crate::billing::adjustments::funders::GOES_BACK;
@@ -52,7 +54,7 @@ impl Charges {
     /// `elsewhere` has the postings of other cycles.
     pub fn of(bills: &[&BillBody], elsewhere: &Balances) -> Option<Charges> {
         let (mut charges, mut returns) = (Charges::default(), ReturnLines::default());
-        let Some(first) = bills.first() else { return Some(charges) };
+        let Some(last) = bills.last() else { return Some(charges) };
         for bill in bills {
             charges.amounts.add_lines(bill, bill.rated_lines().iter(), 1)?;
             charges.rounding = charges.rounding.checked_add(bill.charged().0)?;
@@ -62,7 +64,7 @@ impl Charges {
         }
         charges.rounding -= charges.amounts.gross();
         charges.postings = postings_of(bills);
-        charges.leave_out_returns(first, &returns, elsewhere)?;
+        charges.leave_out_returns(last, &returns, elsewhere)?;
 
         for (item, funded) in std::mem::take(&mut charges.funded) {
             charges
@@ -134,9 +136,9 @@ impl Charges {
                 let rest = after_set_off(key, amount.0, &self.postings, &mut counted);
                 rest + exchange_difference(elsewhere, key, bill.exchange.as_ref(), Money(rest)).0
             };
-            let parts =
-                prorata(returned - returns.adjustments.net_of(item), &Vec::from_iter(payments.iter().map(in_money)));
-            for ((key, _), part) in payments.iter().zip(parts) {
+            let weights = Vec::from_iter(payments.iter().map(in_money));
+            let parts = prorata(returned - returns.adjustments.net_of(item), &weights);
+            for (((key, _), part), weight) in payments.iter().zip(parts).zip(weights) {
                 let (mut taxes, billed) = (taxes_of(elsewhere, key), &self.amounts.of(&item.0.service).taxes);
                 taxes.retain(|tax| {
                     !tax.share.is_zero()
@@ -144,7 +146,10 @@ impl Charges {
                             .iter()
                             .any(|(key, sum)| key.text == tax.text && key.rate == Some(tax.share) && sum.base < 0)
                 });
-                self.amounts.add(&with_taxes(bill, &[(item.clone(), part)].into(), &taxes)?, 1);
+                let exact = if bill.machine < THIRD_MACHINE { part } else { converted(bill, Money(weight))? };
+                let credit = AutomaticCredit { bill, payment: key, exact, postings: &self.postings };
+                self.amounts.add(&credit.with_taxes(&[(item.clone(), part)].into(), &taxes)?, 1);
+                self.rounding += credit.net() - part;
             }
         }
         Some(())

@@ -4,7 +4,8 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, converted, divide, priced, scaled, with_taxes};
+use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, converted, divide, priced, scaled};
+use super::automatic_credit::AutomaticCredit;
 use super::charges::{Balances, Charges, after_set_off, amount_of};
 use super::fee_key::{FeeName, item_key};
 use crate::base::id::AccountId;
@@ -77,13 +78,15 @@ pub(super) fn returned(
                 total(&totals[0]).zip(total(&totals[1])).unwrap_or((amount_of(elsewhere, key).0, paid_before));
             amount = scaled(-returned, paid, whole).clamp(0, amount);
         }
+        // Credits that will be corrected will also be rounded again.
+        let postings = if amount == -amount_of(elsewhere, key).0 { elsewhere } else { &Balances::new() };
         let amount = after_set_off(key, amount, elsewhere, &mut counted);
         if amount > 0 {
             let weights = claim.all_parts().map(|(charge, part)| (charge.clone(), *part)).collect();
-            let (nets, mut taxes) =
-                (divide(converted(bill, Money(amount))?, &weights), taxes_of(&charges.postings, key));
+            let credit = AutomaticCredit { bill, payment: key, exact: converted(bill, Money(amount))?, postings };
+            let (nets, mut taxes) = (divide(credit.net(), &weights), taxes_of(&charges.postings, key));
             taxes.retain(|tax| !tax.share.is_zero());
-            all.add(&with_zero_rates(with_taxes(bill, &nets, &taxes)?, &charges.amounts), 1);
+            all.add(&with_zero_rates(credit.with_taxes(&nets, &taxes)?, &charges.amounts), 1);
         }
     }
     Some(all)

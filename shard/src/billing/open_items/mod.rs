@@ -5,6 +5,7 @@
 //! Functions here return `None` if an amount is too large to be allocated.
 
 pub(super) mod amounts;
+mod automatic_credit;
 pub(super) mod charges;
 mod claims;
 pub(super) mod credit_note;

@@ -50,7 +50,8 @@ pub(in crate::billing) fn set_off_shared<'a>(
     let RefundedTaxes { amount, bases } = others.share(kept, whole)?;
     for (amount, taxes) in bases.into_iter().map(|(tax, base)| (-base, vec![tax])).chain([(amount, own)]) {
         let amount = input.catalogue.rounding.of_line(Money(amount.0.abs()))?.0 * amount.0.signum();
-        let charge = ReturnedCharge { payer, service: service.into(), amount: Money(amount), taxes, plan: None };
+        let charge =
+            ReturnedCharge { payer, service: service.into(), amount: Money(amount), taxes, plan: None, payment: None };
         tax_bases.extend((amount != 0).then_some(charge));
     }
     Some(SetOff { kept, decreases, tax_bases })

@@ -13,6 +13,7 @@ use super::clauses::tax_lines::{converted_payable, without_error};
 use super::draft::{Charge, Draft};
 use super::fold_memory::{FoldMemory, SharedParts, share};
 use super::input::{FoldError, FoldInput};
+use super::invoicing::purchase_rounding::{Invoiced, has_invoiced, purchased, take_invoiced};
 use super::rating::precision::reliable_decimals;
 use super::rating::usage_stage::PricedSeries;
 use crate::base::money::{Money, Quantity, checked_sum};
@@ -119,6 +120,11 @@ impl<'a> BillBuilder<'a> {
         exchange: Option<&Exchange>,
         (exact, lines): (Money, &[Line]),
     ) -> Option<Money> {
+        let invoiced = match has_invoiced(self.input) {
+            true => purchased(draft, lines).and_then(|sum| take_invoiced(self.input, (draft, exchange), None, sum))?,
+            false => Invoiced::default(),
+        };
+        let exact = exact.checked_sub(invoiced.exact)?;
         let payable = match exchange {
             Some(exchange) => converted_payable(self.input, exchange, (exact, lines))?,
             None => self.input.catalogue.rounding.round(exact)?,
@@ -128,7 +134,7 @@ impl<'a> BillBuilder<'a> {
             rounding.post_net(draft, (exact, taxes), payable)?;
         }
         draft.returned.clear();
-        Some(payable)
+        payable.checked_add(invoiced.rounded)
     }
 
     /// The pools of a bill's own lines, numbered in order of first use. The last bill takes them without a copy.

@@ -97,14 +97,11 @@ fn the_tax_of_top_ups_is_not_rounded_again_on_a_line_of_its_own() {
     for (tax, top_ups, calls) in [(included("19"), ["10", "7"], 1_360), (vat("19"), ["10.5", "10.5"], 1_210)] {
         let mut acme = customer(std::slice::from_ref(&tax));
         top_ups.into_iter().for_each(|amount| _ = acme.top_up(amount));
-        // Only a tax on top changes the amount due, so only that needs a bill.
-        if tax["included"] == true {
-            acme.close();
-            assert_eq!(acme.documents.len(), 2);
-        }
+        acme.close();
+        assert_eq!(acme.documents.len(), 2, "{tax}");
 
-        // The calls cost 100 without tax, after the prepayment.
-        acme.used("2025-01-01".parse().unwrap(), "api", calls).close();
+        // Late calls cost 100 without tax, after the prepayment.
+        acme.used("2025-01-01".parse().unwrap(), "api", calls);
         let bill = acme.printed(3, &catalogue());
         assert_eq!(lines(&bill, |line| line.name.clone()), ["api", "prepaid"]);
         assert_eq!(summary_rows(&bill).len(), 2);

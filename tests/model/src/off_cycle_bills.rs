@@ -9,6 +9,7 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::billing::bill::{BalanceChange, BillBody, postings};
 use reckoner_shard::billing::codec::{body_hash, encode};
+use reckoner_shard::billing::cycle::Posting;
 use reckoner_shard::billing::kind::{Cause, Refund};
 use reckoner_shard::billing::refund::refund;
 use reckoner_shard::contract::balance::BalanceKind;
@@ -71,6 +72,7 @@ impl DifferentialTest {
         let now = self.billed(root, cycle);
         let nothing = (Exact::ZERO, Exact::ZERO);
         if cause == Cause::Purchases {
+            self.note_invoiced(root, cycle);
             // What it comes to is the fold's matter; all bills of the cycle come to one, whatever was bought before.
             let grows = now.iter().all(|(payer, now)| now.0 >= before.get(payer).unwrap_or(&nothing).0);
             assert!(grows, "a purchase takes nothing back: {before:?} {now:?}");
@@ -89,6 +91,19 @@ impl DifferentialTest {
         }
 
         self.compare_cycle(root, cycle, &expected);
+    }
+
+    /// Tells the model which amounts the cycle's invoices of prepayments have rounded by themselves.
+    fn note_invoiced(&mut self, root: &str, cycle: Cycle) {
+        let issued = self.issued.get(&(root.to_owned(), cycle)).map_or(&[][..], Vec::as_slice);
+        let named = |posting: Posting| {
+            let parts = Vec::from_iter(posting.balance.of.strip_prefix("*/rounding/")?.split('/'));
+            let [field @ ("exact" | "rounded"), _, tax @ ..] = &parts[..] else { return None };
+            let name = [&[*field, posting.balance.payer.as_ref()?.as_str()], &tax[..tax.len().min(3)]].concat();
+            Some((name.join(" "), exact(&posting.amount.to_string())))
+        };
+        let invoiced = postings(issued).into_iter().filter_map(named).collect();
+        self.ledger.roots.get_mut(root).expect("a known root").invoiced.insert(cycle, invoiced);
     }
 
     /// All bills of a cycle come to the model's one bill, line by line.

@@ -16,6 +16,7 @@ use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
+use crate::billing::invoicing::purchase_rounding::{Invoiced, has_invoiced, take_invoiced};
 use crate::billing::rating::precision::{RELIABLE_DECIMALS, is_fraction, reliable_decimals};
 use crate::billing::rating::usage_stage::ChargeReason;
 use crate::contract::scope::Subject;
@@ -35,6 +36,7 @@ impl Terms<'_> {
         let has_same_rates = !tax.is_included && first.is_some();
         let is_on_everything =
             has_same_rates && clause.scope.is_everything() && clause.exclude.is_empty() && clause.days.is_empty();
+        let has_invoiced = has_invoiced(self.input);
         for draft in drafts.iter_mut() {
             let (own, payer): (&Draft<'_>, _) = (draft, draft.payer);
             let items = (0..own.net.len()).filter(|item| self.is_taxed(own, *item));
@@ -50,7 +52,8 @@ impl Terms<'_> {
                 add_tax_bases((clause, tax), &taxes, charges, &mut bases)
             };
             added.ok_or_else(|| overflow(clause))?;
-            let mut lines = TaxLines::new(self.input, exchange_of(self.input, payer));
+            let exchange = exchange_of(self.input, payer);
+            let mut lines = TaxLines::new(self.input, exchange.clone());
             let is_divided = |line: &Line| {
                 matches!(line.source, Source::Fee { .. } | Source::Clause { .. })
                     && line.stage != Stage::Tax
@@ -60,12 +63,18 @@ impl Terms<'_> {
                 .or_else(|| draft.lines.iter().any(is_divided).then_some(RELIABLE_DECIMALS));
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
+                let line = base.line((clause, tax));
+                let invoiced = match has_invoiced && base.within.is_none() {
+                    true => take_invoiced(self.input, (draft, exchange.as_ref()), Some((service, &line)), base.amount),
+                    false => Some(Invoiced::default()),
+                };
                 let add = |line: Line| {
                     let dimensions = || names.of(service, &clause.id);
                     let item = draft.charged_item((payer, service, &clause.id), line.stage, dimensions);
                     added = std::mem::replace(&mut added, Ok(())).and(draft.add(item, line));
                 };
-                base.lines((clause, tax), &mut lines, add).ok_or_else(|| overflow(clause))?;
+                let invoiced = invoiced.ok_or_else(|| overflow(clause))?;
+                lines.add_rest(line, (base.within, invoiced), add).ok_or_else(|| overflow(clause))?;
                 added?;
             }
         }
@@ -164,9 +173,14 @@ impl TaxBase {
     /// Hands its lines to `take`. `None` on overflow.
     #[inline]
     pub fn lines(&self, (clause, tax): (&Clause, &Tax), lines: &mut TaxLines, take: impl FnMut(Line)) -> Option<()> {
+        lines.add(self.line((clause, tax)), self.within, take)
+    }
+
+    /// Its line, without the amount.
+    #[inline]
+    fn line(&self, (clause, tax): (&Clause, &Tax)) -> Line {
         let (rate, text) = (Some(tax.rates[self.rate].share), Some(tax.rates[self.rate].text.clone()));
-        let line = derived(clause, DerivedLine { base: self.amount, rate, text, ..DerivedLine::default() });
-        lines.add(line, self.within, take)
+        derived(clause, DerivedLine { base: self.amount, rate, text, ..DerivedLine::default() })
     }
 }
 

@@ -7,6 +7,7 @@ use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::billing::body::bill::{FIRST_MACHINE, Line, Source};
 use crate::billing::input::FoldInput;
+use crate::billing::invoicing::purchase_rounding::Invoiced;
 use crate::billing::rating::precision::{RELIABLE_DECIMALS, is_fraction};
 use crate::contract::currency::{Exchange, PAYABLE_MAX};
 use crate::pricing::document::TaxRounding;
@@ -46,9 +47,20 @@ impl TaxLines {
     /// Gives a line its tax, of its base at its rate, and hands it to `take`. If the base has taxes of `included` in
     /// it, a second line takes the same off again. `None` on overflow.
     #[inline]
-    pub fn add(&mut self, mut tax: Line, included: Option<Rate>, mut take: impl FnMut(Line)) -> Option<()> {
+    pub fn add(&mut self, tax: Line, included: Option<Rate>, take: impl FnMut(Line)) -> Option<()> {
+        self.add_rest(tax, (included, Invoiced::default()), take)
+    }
+
+    /// The same for a base of which a part is `invoiced`. That part keeps its tax.
+    #[inline]
+    pub fn add_rest(
+        &mut self,
+        mut tax: Line,
+        (included, invoiced): (Option<Rate>, Invoiced),
+        mut take: impl FnMut(Line),
+    ) -> Option<()> {
         let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };
-        let (rate, gross) = (tax.rate?, *base);
+        let (rate, gross) = (tax.rate?, base.checked_sub(invoiced.exact)?);
         let before = match &mut self.bases {
             Some(bases) => add_base(bases, (clause.clone(), text.clone(), rate, included), gross)?,
             None => Money::ZERO,
@@ -58,8 +70,8 @@ impl TaxLines {
             if before.is_zero() { of(gross) } else { of(before.checked_add(gross)?)?.checked_sub(of(before)?) }
         };
 
-        tax.amount = share(rate)?;
-        if tax.amount.is_zero() && (!self.is_current || gross.is_zero()) {
+        tax.amount = share(rate)?.checked_add(invoiced.rounded)?;
+        if tax.amount.is_zero() && (!self.is_current || base.is_zero()) {
             return Some(());
         }
         if let Some(included) = included {

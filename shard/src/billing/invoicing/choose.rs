@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use super::purchase_rounding::post_rounding;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::Timestamp;
@@ -31,7 +32,9 @@ pub fn purchases(input: &FoldInput<'_>, bodies: Vec<BillBody>, until: Timestamp)
         if !lines.is_empty() {
             let overflow = || FoldError::Overflow { what: format!("the purchase total of payer {}", body.payer) };
             let taxes = taxes_of_prepayments(input, contract, &body, &lines).ok_or_else(overflow)?;
-            bought.push(only(input, &body, &lines, taxes).ok_or_else(overflow)?);
+            let mut invoice = only(input, &body, &lines, taxes).ok_or_else(overflow)?;
+            post_rounding(input, &mut invoice).ok_or_else(overflow)?;
+            bought.push(invoice);
         }
     }
     with_liabilities(input, bought, &[])

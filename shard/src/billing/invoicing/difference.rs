@@ -373,7 +373,7 @@ fn subtract(
 }
 
 /// Whether a difference has nothing but taxes on amounts that have not changed. The invoice of a prepayment rounds its
-/// own tax, and rounding that again with the rest of the cycle is no reason for a bill of zero.
+/// own included tax, and rounding that again with the rest of the cycle is no reason for a bill of zero.
 fn only_rounds_purchases(lines: &[Line], earlier: &[&BillBody]) -> bool {
     let is_rounding = |line: &Line| match &line.source {
         // The taxable amount of an included tax falls as the tax rises.

@@ -10,6 +10,7 @@ pub(crate) mod envelope;
 pub mod history;
 pub mod kind;
 pub mod one_off;
+pub(super) mod purchase_rounding;
 mod requests;
 pub(crate) mod run_documents;
 pub mod unbillable;

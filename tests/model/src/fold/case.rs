@@ -169,6 +169,16 @@ impl Case {
         self.folded(|input| fold(input).map_err(|error| error.to_string()))
     }
 
+    /// The same where some `earlier` invoices have rounded their prepayments by themselves.
+    pub fn engine_with_rounding_of(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, String> {
+        self.folded(|input| {
+            let mut drawn = after(input.clone(), earlier).drawn;
+            drawn.retain(|key, _| key.is_rounding());
+            drawn.extend(input.drawn.clone());
+            fold(&FoldInput { drawn, ..input.clone() }).map_err(|error| error.to_string())
+        })
+    }
+
     /// Returns the processor time of the fold alone, and the number of counters that it read.
     pub fn time(&self) -> Result<(Duration, usize), String> {
         self.folded(|input| {

@@ -194,6 +194,7 @@ fn interim(case: &Case, bills: &[BillBody], by_interim: bool) -> Result<(), Stri
     }
 
     // Each payer must end with the same payable amount and the same lines either way.
+    let bills = &case.engine_with_rounding_of(&booked)?;
     let payers: BTreeSet<&str> = booked.iter().chain(bills).map(|bill| bill.payer.as_str()).collect();
     for payer in payers {
         let own = |bills: &[BillBody]| -> Vec<BillBody> {

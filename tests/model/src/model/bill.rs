@@ -21,7 +21,7 @@ use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
 use super::returned::{ReturnedCharges, charge_deficit, give_back};
-use super::rounding::{decimals, payable_of, reliable_decimals};
+use super::rounding::{decimals, invoiced, payable_of, reliable_decimals};
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
 use super::usage::usage_lines;
@@ -291,9 +291,14 @@ pub fn fold(
             let tax: Exact = taxes.iter().filter(|(taxed, _)| taxed == payer).map(|(_, tax)| tax).total();
             exact = rounded(&(exact - &tax), decimals(catalogue).max(kept)) + tax;
         }
-        *payable = payable_of(catalogue, &exact);
+        let purchases = bills.postings.iter().filter(|(name, _)| name.starts_with("purchase/"));
+        let sold = |line: &&Line| line.payer == *payer && purchases.clone().any(|(name, _)| name[9..] == line.sku);
+        let sold = bills.lines.iter().filter(sold).map(|line| &line.amount).total();
+        let [invoiced, paid] = invoiced(whose.drawn, payer, &sold);
+        exact -= invoiced;
+        *payable = payable_of(catalogue, &exact) + &paid;
         if let Some(exchange) = exchange(payer) {
-            *payable = exchange.with_taxes(catalogue, &exact, (payer, &taxes));
+            *payable = exchange.with_taxes(catalogue, &exact, (payer, &taxes)) + paid;
             bills.exchanges.insert(payer.clone(), exchange);
         }
     }

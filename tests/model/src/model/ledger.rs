@@ -70,6 +70,8 @@ pub struct Root {
     /// What refunds of the bills of each cycle paid back of what may come back by itself.
     pub refunds: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     pub credited: BTreeMap<Cycle, CreditedCharges>,
+    /// The amounts that the invoices of each cycle's prepayments have rounded, by [`super::rounding::invoiced`].
+    pub invoiced: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     /// How the first bill of each cycle and payer was converted: later ones are converted alike.
     pub(super) exchanged: BTreeMap<Cycle, BTreeMap<String, Option<Exchange>>>,
 }
@@ -135,6 +137,7 @@ impl Root {
             posted: BTreeMap::new(),
             refunds: BTreeMap::new(),
             credited: BTreeMap::new(),
+            invoiced: BTreeMap::new(),
             exchanged: BTreeMap::new(),
         };
         root.amend(hierarchy, first);
@@ -356,7 +359,8 @@ impl Root {
         let contract = Root::governing(&self.contracts, cycle);
         let (counters, records) = (self.counters(cycle, false), self.records(cycle, false));
         let (root, payers) = (text(&self.hierarchy["customer"], ""), self.payers());
-        let (first, later, drawn) = (self.first, &self.used_later(cycle), &self.used(cycle..=cycle));
+        let (first, later, drawn) = (self.first, &self.used_later(cycle), &mut self.used(cycle..=cycle));
+        drawn.extend(self.invoiced.get(&cycle).cloned().unwrap_or_default());
         let member = |account: &str| self.member(account, cycle);
         let exchanged = &self.exchanged.get(&cycle).cloned().unwrap_or_default();
         let year_terms = &*self.year_terms(cycle);

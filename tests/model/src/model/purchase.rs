@@ -49,8 +49,12 @@ pub fn purchases(
         let taxes = list(contract, "clauses").iter().filter(|own| own["mechanism"] == "tax" && in_force(own, cycle));
         for clause in taxes {
             let charges = prepayments.iter().map(|(item, amount)| (item, amount.clone()));
-            let own =
-                tax::by_service((catalogue, &|payer| exchange_of(contract, payer, cycle)), clause, charges, &|_| None);
+            let own = tax::by_service(
+                (catalogue, &|payer| exchange_of(contract, payer, cycle)),
+                clause,
+                charges,
+                (&|_| None, &BTreeMap::new()),
+            );
             tax_lines.extend(own.into_iter().map(|(payer, _, tax)| (payer, tax)));
         }
     }

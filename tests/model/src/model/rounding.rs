@@ -54,6 +54,12 @@ pub fn reliable_decimals<'l>(catalogue: &Value, lines: impl Iterator<Item = &'l 
     lines.filter_map(of_line).min()
 }
 
+/// The exact and the rounded amount that invoices of prepayments have for a `name`, if at least that is `charged`.
+pub fn invoiced(drawn: &BTreeMap<String, Exact>, name: &str, charged: &Exact) -> [Exact; 2] {
+    let amounts = ["exact", "rounded"].map(|field| drawn.get(&format!("{field} {name}")).cloned().unwrap_or_default());
+    if amounts[0] <= *charged { amounts } else { Default::default() }
+}
+
 /// Whether every charge and every derived line is rounded, not only the payable.
 pub fn is_by_line(catalogue: &Value) -> bool {
     text(&catalogue["rounding"]["at"], "total") == "line"

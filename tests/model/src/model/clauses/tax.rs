@@ -6,13 +6,16 @@ use serde_json::Value;
 
 use crate::model::currency::Exchange;
 use crate::model::draft::{Draft, Item, in_scope};
-use crate::model::exact::{Exact, rounded, rounded_by, whole};
+use crate::model::exact::{Exact, rounded, rounded_by, text as shown, whole};
 use crate::model::line::Line;
-use crate::model::rounding::{SCALE, payable_of, reliable_decimals};
+use crate::model::rounding::{SCALE, invoiced, payable_of, reliable_decimals};
 use crate::model::series::{list, number, text};
 
 /// How the bill of a payer is converted.
 type ExchangeOf<'a> = &'a dyn Fn(&str) -> Option<Exchange>;
+
+/// The reliable decimals of a payer's amounts, if they have fractions.
+type DecimalsOf<'a> = &'a dyn Fn(&str) -> Option<i32>;
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let is_of = |mechanism: &str, item: &Item| {
@@ -34,17 +37,19 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let lines = || draft.lines.iter().filter(|line| line.payer == payer);
         reliable_decimals(draft.catalogue, lines()).or(lines().find(is_divided).map(|_| 9))
     };
-    for (payer, service, tax) in by_service((draft.catalogue, draft.exchange), clause, charges, &decimals) {
+    for (payer, service, tax) in
+        by_service((draft.catalogue, draft.exchange), clause, charges, (&decimals, draft.drawn))
+    {
         draft.charge_tax(clause, &payer, &service, tax);
     }
 }
 
-/// Payer, service and amount of each tax on some charges. `decimals` are the reliable ones of a payer with fractions.
+/// Payer, service and amount of each tax on some charges. An invoiced prepayment keeps its tax.
 pub fn by_service<'i>(
     (catalogue, exchange): (&Value, ExchangeOf<'_>),
     clause: &Value,
     charges: impl Iterator<Item = (&'i Item, Exact)>,
-    decimals: &dyn Fn(&str) -> Option<i32>,
+    (decimals, drawn): (DecimalsOf<'_>, &BTreeMap<String, Exact>),
 ) -> Vec<(String, String, Exact)> {
     let (rates, mut bases) = (list(clause, "rates"), BTreeMap::<(String, usize, String), Exact>::new());
     for (own, amount) in charges {
@@ -55,7 +60,15 @@ pub fn by_service<'i>(
     let mut taxes = Taxes::default();
     let tax = |((payer, rate, service), base): ((String, usize, String), Exact)| {
         let (name, share) = (text(&rates[rate]["name"], ""), number(&rates[rate]["percent"], "0") / whole(100));
-        let tax = taxes.add((catalogue, exchange(&payer)), format!("{payer} {name}"), &share, (base, decimals(&payer)));
+        let name_of_line = format!("{payer} {} {} {service}", text(&clause["id"], ""), shown(&share));
+        let [invoiced, paid] = invoiced(drawn, &name_of_line, &base);
+        let tax = paid
+            + taxes.add(
+                (catalogue, exchange(&payer)),
+                format!("{payer} {name}"),
+                &share,
+                (base - invoiced, decimals(&payer)),
+            );
         (payer, service, tax)
     };
     bases.into_iter().map(tax).collect()

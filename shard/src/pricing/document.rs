@@ -167,7 +167,8 @@ pub enum RoundingAt {
 }
 
 /// A meter selects usage records and aggregates them into a quantity. A later catalogue version must keep every meter.
-/// It can change `round` and `archive`. From a cycle that has no usage yet, it can also add `attributes` or set a finer `bucket`.
+/// It can change `round` and `archive`. From a cycle that has no usage yet, it can also add `attributes` or set a finer
+/// `bucket`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -20,6 +20,7 @@ pub mod wire_plain;
 mod wire_plain_rows;
 pub mod wire_state;
 pub(super) mod wire_values;
+mod wire_verdicts;
 
 #[cfg(test)]
 mod golden_test;

@@ -1,6 +1,8 @@
 //! Counts usage records exactly once: producers, deduplication and ingest.
 
+mod archiving;
 mod by_id;
+mod by_number;
 pub(super) mod compact;
 pub(super) mod counting;
 mod dry_run;
@@ -18,7 +20,6 @@ pub(super) mod proceeds;
 pub mod producers;
 mod read_ahead;
 pub(super) mod record;
-mod recorder;
 mod restating;
 pub mod sealing;
 pub(super) mod seller_limits;

@@ -1,5 +1,6 @@
 //! Credit notes, voids, grants and plan changes together, on one shard without Raft.
 
+mod commission;
 mod coupons;
 mod customer;
 mod documents;
@@ -7,6 +8,7 @@ mod face_value;
 mod invoices;
 mod previews;
 mod recurring;
+mod rounding;
 mod stories;
 mod ties;
 mod years;

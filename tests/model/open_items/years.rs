@@ -270,7 +270,7 @@ impl Year {
 }
 
 /// Runs every seed, and then names those that failed.
-fn for_seeds(count: u64, test: fn(u64)) {
+pub fn for_seeds(count: u64, test: fn(u64)) {
     let chosen = std::env::var("RECKONER_SEEDS").unwrap_or(format!("0..{count}"));
     let [first, end] = <[&str; 2]>::from(chosen.split_once("..").unwrap()).map(|seed| seed.parse().unwrap());
     let fails =

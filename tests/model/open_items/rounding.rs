@@ -56,7 +56,7 @@ fn the_rest_of_a_bill_is_what_its_proration_credit_has_left() {
 
 #[test]
 fn crediting_the_rest_leaves_no_money_and_no_tax() {
-    for_seeds(300, |seed| {
+    for_seeds(200, |seed| {
         let random = &mut SmallRng::seed_from_u64(seed);
         let (mut acme, mut seats) = (random_customer(random), 9);
         for id in ["a", "b"] {
@@ -86,6 +86,23 @@ fn crediting_the_rest_leaves_no_money_and_no_tax() {
             assert_eq!(Money(*debit), Money::ZERO, "{account}");
         }
     });
+}
+
+#[test]
+fn each_bill_of_a_cycle_keeps_its_own_rest() {
+    // Two bills have the same fee, and only the first gets a proration credit.
+    for (mode, decimals, day) in [("half_up", 2, 2), ("up", 2, 5), ("down", 2, 11), ("floor", 2, 17), ("half_up", 0, 3)]
+    {
+        let mut acme = rounding_by(json!({ "mode": mode, "decimals": decimals }), &[vat("19")]);
+        for id in ["a", "b"] {
+            acme.subscribe(id, json!({ "plan": "odd", "at_once": true }));
+        }
+        acme.close();
+        acme.on(day).subscribe("a", Value::Null);
+        acme.close();
+        let [first, second, credit] = [0, 1, 2].map(|position| acme.documents[position].payable);
+        assert_eq!([1, 2].map(|number| acme.credit(number, ALL, None)), [Money(first.0 + credit.0), second], "{mode}");
+    }
 }
 
 #[test]

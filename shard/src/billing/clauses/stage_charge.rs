@@ -14,6 +14,7 @@ use crate::billing::adjustments::returned::ReturnedCharge;
 use crate::billing::body::bill::Line;
 use crate::billing::draft::{Charge, Draft, Terms};
 use crate::billing::input::FoldError;
+use crate::billing::invoicing::purchase_rounding::take_invoiced;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::{Commitment, Year};
 use crate::contract::document_clause::{FeeBase, FeePer};
@@ -349,10 +350,12 @@ impl<'a> Terms<'a> {
         let new = self.left_of(&name, prepayment.amount, drafts).ok_or_else(overflow)?;
         if new > Money::ZERO {
             let payer = self.payer_of(purchase.payer.as_ref());
-            let amount = self.round(new).ok_or_else(overflow)?;
             let (stage, base) = (Some(Stage::Fees), prepayment.amount);
-            let line = derived(clause, DerivedLine { base, amount, stage, ..DerivedLine::default() });
+            let line = derived(clause, DerivedLine { base, stage, ..DerivedLine::default() });
             let index = Draft::index_of(payer, drafts);
+            let amount = take_invoiced(self.input, (&mut drafts[index], None), Some((&purchase.service, &line)), new)
+                .and_then(|invoiced| self.round(new.checked_sub(invoiced.exact)?)?.checked_add(invoiced.rounded));
+            let line = Line { amount: amount.ok_or_else(overflow)?, ..line };
             drafts[index].charge(payer, &purchase.service, &clause.id, line)?;
             drafts[index].draw(&name, before, new).ok_or_else(overflow)?;
         }

@@ -17,24 +17,29 @@ use crate::contract::balance::{BalanceKey, BalanceKind, ROUNDING};
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
 
-/// The part of a tax base or of a net total that invoices have rounded, and the result.
+/// The part of a purchase, a tax base or a net total that invoices have rounded, and the result.
 #[derive(Clone, Copy, Default)]
 pub(in crate::billing) struct Invoiced {
     pub exact: Money,
     pub rounded: Money,
 }
 
-/// The two balances of the net amount, or of a `tax` line of a service. A new tax rate or exchange rate has others, so
-/// its amounts are rounded again.
+/// The two balances of the net total, or of one `line` of a service. A new tax rate or exchange rate has others, so its
+/// amounts are rounded again.
 fn keys(
     input: &FoldInput<'_>,
     (payer, exchange): (&AccountId, Option<&Exchange>),
-    tax: Option<(&str, &Line)>,
+    line: Option<(&str, &Line)>,
 ) -> Option<[BalanceKey; 2]> {
     let mut names = vec![exchange.map_or_else(String::new, |exchange| format!("{} {}", exchange.rate, exchange.to))];
-    if let Some((service, line)) = tax {
+    if let Some((service, line)) = line {
         let Source::Clause { clause, text, .. } = &line.source else { return None };
-        names.extend([clause.to_string(), line.rate?.to_string(), service.to_owned(), text.to_string()]);
+        names.extend([
+            clause.to_string(),
+            line.rate.unwrap_or_default().to_string(),
+            service.to_owned(),
+            text.to_string(),
+        ]);
     }
     let (names, period) = (Vec::from_iter(names.iter().map(String::as_str)), Some(input.cycle.period()));
     let key = |field| BalanceKey { period, ..BalanceKey::memo((ROUNDING, field), &names).of_payer(Some(payer)) };
@@ -49,6 +54,17 @@ pub(super) fn post_rounding(input: &FoldInput<'_>, invoice: &mut BillBody) -> Op
     }
     let (terms, mut postings) = ((&invoice.payer, invoice.exchange.as_ref()), BTreeMap::new());
     let converted = |amount: Money| terms.1.map_or(Some(amount), |exchange| exchange.converted(amount));
+
+    // A catalogue that rounds each line has rounded the purchase itself.
+    for line in of_stage(Stage::Fees) {
+        let item = invoice.item(line)?;
+        let purchase = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str());
+        let posting = invoice.balances.iter().find(|posting| posting.key == purchase && posting.change != line.amount);
+        if let Some(posting) = posting {
+            let keys = keys(input, (terms.0, None), Some((&item.series.service, line)))?;
+            postings.extend(keys.into_iter().zip([posting.change, line.amount]));
+        }
+    }
 
     // An included tax changes no payable.
     let is_included = |line: &Line| {
@@ -83,14 +99,14 @@ pub(in crate::billing) fn has_invoiced(input: &FoldInput<'_>) -> bool {
     input.drawn.keys().any(BalanceKey::is_rounding)
 }
 
-/// The invoiced part of the base of a `tax` line, or else of the net total. It is zero if less than that is `charged`.
+/// The invoiced part of a purchase or a tax `line`, or else of the net total. It is zero if less than that is `charged`.
 pub(in crate::billing) fn take_invoiced(
     input: &FoldInput<'_>,
     (draft, exchange): (&mut Draft<'_>, Option<&Exchange>),
-    tax: Option<(&str, &Line)>,
+    line: Option<(&str, &Line)>,
     charged: Money,
 ) -> Option<Invoiced> {
-    let keys = keys(input, (draft.payer, exchange), tax)?;
+    let keys = keys(input, (draft.payer, exchange), line)?;
     let [exact, rounded] = keys.each_ref().map(|key| amount_of(&input.drawn, key));
     if exact <= Money::ZERO || exact > charged {
         return Some(Invoiced::default());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, divide, priced, scaled};
-use super::charges::{Balances, Charges, amount_of, postings_of};
+use super::charges::{Balances, amount_of, postings_of};
 use super::claims::credit_postings;
 use super::credits::{Credits, notes_and_bills};
 use super::fee_key::{FeeName, fee_key, item_key, marked_in_full};
@@ -37,18 +37,22 @@ pub(in crate::billing) fn issue(
     let (open_in_cycle, unit) = (items.creditable.minus(&credits.applied), MinorUnit::of(billed));
 
     // The bill has charged what it added to the bills before it.
-    let (with, without) = (Charges::of(&bills[..=position], &elsewhere)?, Charges::of(&bills[..position], &elsewhere)?);
-    let mut uncredited = with.amounts.minus(&without.amounts);
+    let up_to = |end: usize| OpenItems::of(&bills[..end], &elsewhere, None);
+    let (with, without) = (up_to(position + 1)?, up_to(position)?);
+    let mut of_notes = Amounts::default();
     let is_for_bill = |note: &BillBody| note.refund.as_ref().is_some_and(|refund| refund.number == asked.number);
     notes
         .iter()
         .zip(&credits.notes)
         .filter(|(body, _)| is_for_bill(body))
-        .for_each(|(_, note)| uncredited.add(&note.amounts, -1));
-    let open = within(&uncredited, &open_in_cycle, &items.charges.amounts, unit);
+        .for_each(|(_, note)| of_notes.add(&note.amounts, 1));
+    let uncredited = with.charges.amounts.minus(&without.charges.amounts).minus(&of_notes);
+    let unreturned = with.creditable.minus(&without.creditable).minus(&of_notes);
+    let open = within((&uncredited, &unreturned), &open_in_cycle, &items.charges.amounts, unit);
 
     // The credit note that ends a cycle also takes the cents that the rounding of its bills has left.
-    let (of_bill, in_all) = (open.gross() + with.rounding - without.rounding, items.total().1 - credits.gross);
+    let rounding = with.charges.rounding - without.charges.rounding;
+    let (of_bill, in_all) = (open.gross() + rounding, items.total().1 - credits.gross);
     let is_last = open_in_cycle.minus(&open).0.values().all(|service| unit.is_rounding(service.net()))
         && items.charges.payouts.is_empty();
     let left = unit.dividing(billed.payable.0).round(if is_last { in_all } else { of_bill.min(in_all) });
@@ -85,8 +89,9 @@ pub(in crate::billing) fn issue(
 }
 
 /// The amounts of one bill as far as they are `open` in its cycle. A charge that the bill lowers belongs to an earlier
-/// bill, so it counts only if it is negative in all that was `charged`.
-fn within(bill: &Amounts, open: &Amounts, charged: &Amounts, unit: MinorUnit) -> Amounts {
+/// bill, so it counts only if it is negative in all that was `charged`. `unreturned` has the bill less its
+/// automatic credits, with the taxes that those have left.
+fn within((bill, unreturned): (&Amounts, &Amounts), open: &Amounts, charged: &Amounts, unit: MinorUnit) -> Amounts {
     let mut all = Amounts::default();
     for (name, service) in &bill.0 {
         let net = |(key, net): (&ChargeKey, &i128)| match (charged.net_of(key), open.net_of(key).min(*net)) {
@@ -98,7 +103,7 @@ fn within(bill: &Amounts, open: &Amounts, charged: &Amounts, unit: MinorUnit) ->
             nets.retain(|_, net| *net > 0);
             nets = divide(open.net().max(0), &nets);
         }
-        all.0.insert(name.clone(), open.taxed(nets, &[service], unit));
+        all.0.insert(name.clone(), open.taxed(nets, &[service, unreturned.of(name)], unit));
     }
     all
 }

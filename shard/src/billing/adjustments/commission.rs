@@ -14,7 +14,7 @@ use crate::billing::body::bill::{Line, Source};
 use crate::billing::clauses::subjects::subject_of;
 use crate::billing::draft::Draft;
 use crate::billing::input::FoldInput;
-use crate::billing::open_items::charges::amount_of;
+use crate::billing::open_items::balances::amount_of;
 use crate::billing::rating::attribute::prorata_steps;
 use crate::billing::rating::usage_stage::{ChargePart, Draw, PricedSeries, UsageCharges};
 use crate::contract::balance::BalanceKey;

@@ -10,7 +10,7 @@ use crate::base::money::Money;
 use crate::billing::body::bill::BillBody;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::kind::Refund;
-use crate::billing::open_items::charges::Balances;
+use crate::billing::open_items::balances::Balances;
 use crate::billing::open_items::further_bill::{ReissuedNote, limit_bill};
 use crate::billing::open_items::{credit_note, credits};
 use crate::billing::plans::subscribed_fee::SubscribedFee;

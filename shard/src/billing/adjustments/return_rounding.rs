@@ -13,7 +13,7 @@ use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::draft::Draft;
 use crate::billing::input::FoldInput;
-use crate::billing::open_items::charges::amount_of;
+use crate::billing::open_items::balances::amount_of;
 use crate::billing::rating::attribute::prorata_steps;
 use crate::billing::rating::precision::RELIABLE_DECIMALS;
 use crate::contract::balance::{BalanceKey, BalanceKind, ROUNDING};
@@ -87,7 +87,7 @@ impl<'r> ReturnRounding<'r> {
             amounts.push(credit.amount);
         }
         let (credits, net_payable) = (checked_sum(amounts)?, payable.checked_sub(self.whole(taxes)?)?);
-        let charges = self.converted(total.checked_sub(taxes)?.checked_add(credits)?)?;
+        let charges = self.converted(self.reliable(total.checked_sub(taxes)?.checked_add(credits)?)?)?;
 
         // Charges that need no rounding stay as they are. Otherwise they take what the rounded credits leave.
         let returned = match charges.0 % self.rule.step() {

@@ -12,7 +12,7 @@ use crate::base::money::{Money, checked_sum};
 use crate::billing::body::bill::{BalanceChange, BillBody, Line, Source};
 use crate::billing::draft::Draft;
 use crate::billing::input::FoldInput;
-use crate::billing::open_items::charges::amount_of;
+use crate::billing::open_items::balances::amount_of;
 use crate::contract::balance::{BalanceKey, BalanceKind, ROUNDING};
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
@@ -99,7 +99,7 @@ pub(in crate::billing) fn has_invoiced(input: &FoldInput<'_>) -> bool {
     input.drawn.keys().any(BalanceKey::is_rounding)
 }
 
-/// The invoiced part of a purchase or a tax `line`, or else of the net total. It is zero if less than that is `charged`.
+/// The invoiced part of a purchase or a tax `line`, or else of the net total. Zero if less is `charged`.
 pub(in crate::billing) fn take_invoiced(
     input: &FoldInput<'_>,
     (draft, exchange): (&mut Draft<'_>, Option<&Exchange>),

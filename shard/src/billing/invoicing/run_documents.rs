@@ -12,7 +12,7 @@ use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{BillBody, Line, Source, drawn};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
-use crate::billing::open_items::charges::amount_of;
+use crate::billing::open_items::balances::amount_of;
 use crate::billing::open_items::further_bill::postings_elsewhere;
 use crate::billing::open_items::invoiced::credited_amounts;
 use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};

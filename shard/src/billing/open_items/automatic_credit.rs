@@ -2,7 +2,7 @@
 //! the cycle that shows the credit both count these, so their open amounts add up to what was billed.
 
 use super::amounts::{Amounts, ByCharge, MinorUnit, TaxKey, with_taxes};
-use super::charges::{Balances, amount_of};
+use super::balances::{Balances, amount_of};
 use crate::billing::adjustments::return_rounding::{exact_tax, included_rate, rounding_key};
 use crate::billing::adjustments::returned::PaidTax;
 use crate::billing::body::bill::BillBody;

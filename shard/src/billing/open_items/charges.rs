@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of};
 use super::automatic_credit::AutomaticCredit;
+use super::balances::{Balances, amount_of};
 use super::fee_key::fee_key;
 use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Rate};
@@ -16,9 +17,6 @@ use crate::billing::invoicing::cycle::post;
 use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
-
-/// Amounts by balance.
-pub(in crate::billing) type Balances = BTreeMap<BalanceKey, Money>;
 
 /// All amounts are in the currency of the payable, except for the postings.
 #[derive(Default)]
@@ -200,8 +198,4 @@ pub(super) fn postings_of(documents: &[&BillBody]) -> Balances {
         .flat_map(|body| &body.balances)
         .for_each(|posting| post(&mut postings, &posting.key, posting.change));
     postings
-}
-
-pub(in crate::billing) fn amount_of(balances: &Balances, key: &BalanceKey) -> Money {
-    balances.get(key).copied().unwrap_or_default()
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, converted, divide, priced, scaled};
 use super::automatic_credit::AutomaticCredit;
-use super::charges::{Balances, Charges, after_set_off, amount_of};
+use super::balances::{Balances, amount_of};
+use super::charges::{Charges, after_set_off};
 use super::fee_key::{FeeName, item_key};
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Rate};

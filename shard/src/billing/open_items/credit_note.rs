@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, divide, priced, scaled};
-use super::charges::{Balances, amount_of, postings_of};
+use super::balances::{Balances, amount_of};
+use super::charges::postings_of;
 use super::claims::credit_postings;
 use super::credits::{Credits, notes_and_bills};
 use super::fee_key::{FeeName, fee_key, item_key, marked_in_full};

@@ -4,7 +4,8 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, divide};
-use super::charges::{Balances, Charges, among_fees};
+use super::balances::Balances;
+use super::charges::{Charges, among_fees};
 use super::fee_key::{FeeName, unmarked};
 use crate::base::formats::THIRD_MACHINE;
 use crate::billing::body::bill::{BillBody, FIRST_MACHINE};

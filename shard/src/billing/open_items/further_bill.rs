@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::amounts::{
     Amounts, ByCharge, ChargeKey, MinorUnit, ServiceAmounts, append_unallocated, converted, priced, scaled,
 };
-use super::charges::{Balances, amount_of, postings_of};
+use super::balances::{Balances, amount_of};
+use super::charges::postings_of;
 use super::claims::credit_postings;
 use super::credit_note::{empty_note, finish_note};
 use super::credits::{Credits, Note, has_credits, notes_and_bills};

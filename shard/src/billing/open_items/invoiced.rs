@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::amounts::{ByCharge, ChargeKey, MinorUnit, priced};
-use super::charges::{Balances, Charges};
+use super::balances::Balances;
+use super::charges::Charges;
 use super::credits::{Credits, has_credits, notes_and_bills};
 use super::fee_key::{FeeName, item_key};
 use crate::base::id::AccountId;

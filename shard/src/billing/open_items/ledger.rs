@@ -1,7 +1,8 @@
 //! The open items of one payer and cycle.
 
 use super::amounts::{Amounts, MinorUnit};
-use super::charges::{Balances, Charges};
+use super::balances::Balances;
+use super::charges::Charges;
 use super::claims::{Claim, claims_of, returned};
 use crate::billing::body::bill::BillBody;
 

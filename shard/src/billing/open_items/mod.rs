@@ -6,6 +6,7 @@
 
 pub(super) mod amounts;
 mod automatic_credit;
+pub(super) mod balances;
 pub(super) mod charges;
 mod claims;
 pub(super) mod credit_note;

@@ -1,6 +1,6 @@
 //! The postings of a credit note for the purchase of a prepayment.
 
-use super::charges::Balances;
+use super::balances::Balances;
 use crate::base::money::Money;
 use crate::billing::body::bill::{BalanceChange, BillBody};
 use crate::contract::balance::{BalanceKey, BalanceKind};

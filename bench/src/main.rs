@@ -8,7 +8,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
     authorize, bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read,
-    receivables, rejoin, reshard, roofline, rows, self_serve, sellers,
+    receivables, records, rejoin, reshard, roofline, rows, self_serve, sellers,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -177,6 +177,8 @@ enum Scenario {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(200..))]
         payers: u32,
     },
+    /// Cost of writing the usage archive, and the share of its bytes that one customer's month reads
+    Records(records::Options),
     /// CPU time of a bill run and of payments, with and without marketplace sellers
     Sellers(sellers::Options),
     /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
@@ -305,6 +307,7 @@ async fn start() -> Result<()> {
         Scenario::Months(options) => population_months::run(&options).await,
         Scenario::Selfserve(options) => self_serve::run(&options).await,
         Scenario::Authorize(options) => authorize::run(&options).await,
+        Scenario::Records(options) => records::run(&options).await,
         Scenario::Sellers(options) => sellers::run(options).await,
         Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Receivables { payers } => receivables::run(payers).await,

@@ -1,6 +1,8 @@
 //! The whole Rust client under one name: the calling library, the file readers, invoices and exports, and the command
 //! line. Each part is a crate of its own. A program that only calls the API needs only `reckoner-sdk`.
 
+#[doc(hidden)]
+pub use reckoner_files::archive;
 pub use reckoner_files::{backup, db8d293, effect};
 #[doc(hidden)]
 pub use reckoner_render::books;

@@ -15,6 +15,7 @@ mod population;
 pub mod population_months;
 pub mod read;
 pub mod receivables;
+pub mod records;
 pub mod rejoin;
 pub mod reshard;
 pub mod roofline;

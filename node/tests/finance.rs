@@ -73,6 +73,11 @@ fn costs_by_day_add_up_to_the_bills() {
 }
 
 #[test]
+fn bills_lead_to_their_records() {
+    run("test_drill_down");
+}
+
+#[test]
 fn compact_invoices_have_one_line_for_each_price() {
     run("test_compact_invoices");
 }

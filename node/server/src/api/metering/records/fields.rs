@@ -196,3 +196,39 @@ pub(super) fn group_names(request: &ListRecordsRequest) -> Result<Vec<String>, A
     }
     Ok(names)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::bill_rows_test::row;
+    use super::*;
+
+    #[test]
+    fn conditions_compare_values_by_their_type() {
+        let properties = r#"{"user": "ann", "build": 41.0, "zip": "007", "big": 12345678901234567890123, "ok": true,
+            "gone": null, "region": "eu", "meter": "m", "a.b": {"c": [1, {"d": "x=y"}]}, "tiny": -5e-2}"#;
+        let row = Row { properties: Some(properties), attributes: Some(r#"{"model":"o1"}"#), ..row(0, 0, 600) };
+        let allows = |conditions: &str| {
+            let mut request = ListRecordsRequest::default();
+            request.r#where = conditions.split(' ').map(str::to_owned).collect();
+            Filter::of(&request).map(|filter| filter.allows(&row)).ok()
+        };
+        for conditions in [
+            "user=ann build=41 build=42 ok=true",
+            "build=4.1e1 zip=007 big=12345678901234567890123 tiny=-0.050",
+            "gone= other= corrects=",
+            "model=o1 attributes.model=o1 attribute:model=o1",
+            "region=eu meter=tokens properties.meter=m",
+            "a.b.c.0=1 a.b.c.1.d=x=y",
+            "quantity=600.0 late=false start=2026-09-01T02:00:00+02:00",
+        ] {
+            assert_eq!(allows(conditions), Some(true), "{conditions}");
+        }
+        for conditions in ["user=Ann", "user=", "zip=7", "big=12345678901234567890124", "meter=m", "user=ann ok=1"] {
+            assert_eq!(allows(conditions), Some(false), "{conditions}");
+        }
+        for conditions in ["user", "=ann", "user!=ann", "build>=41"] {
+            assert_eq!(allows(conditions), None, "{conditions}");
+        }
+        assert_eq!(["build", "tiny", "user", "gone"].map(|name| text_of(&row, name)), ["41", "-0.05", "ann", ""]);
+    }
+}

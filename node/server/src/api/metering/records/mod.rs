@@ -1,6 +1,8 @@
 //! Looks up a customer's records in the usage archive, and traces a bill back to them.
 
 mod bill_rows;
+#[cfg(test)]
+mod bill_rows_test;
 mod causes;
 mod fields;
 mod meters;

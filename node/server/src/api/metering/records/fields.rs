@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use reckoner_files::archive::Row;
+use reckoner_intake::cloud_events::Data;
 use reckoner_sdk::proto::ListRecordsRequest;
 use reckoner_shard::base::money::{SCALE, print_scaled, without_exponent};
 use reckoner_shard::base::time::Timestamp;
@@ -82,7 +83,9 @@ fn member<'a>(json: &'a str, path: &str) -> Option<FieldValue<'a>> {
         let items: Vec<&RawValue> = serde_json::from_str(json).ok()?;
         items.into_iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect()
     } else {
-        serde_json::from_str(json).ok()?
+        // The first of two members with one name counts, as in DuckDB.
+        let Data(members) = serde_json::from_str(json).ok()?;
+        members.into_iter().rev().map(|(name, value)| (name.0.into_owned(), value)).collect()
     };
     let Some(value) = members.get(path).map(|value| value.get()) else {
         return path.match_indices('.').find_map(|(dot, _)| member(members.get(&path[..dot])?.get(), &path[dot + 1..]));
@@ -205,7 +208,7 @@ mod tests {
     #[test]
     fn conditions_compare_values_by_their_type() {
         let properties = r#"{"user": "ann", "build": 41.0, "zip": "007", "big": 12345678901234567890123, "ok": true,
-            "gone": null, "region": "eu", "meter": "m", "a.b": {"c": [1, {"d": "x=y"}]}, "tiny": -5e-2}"#;
+            "gone": null, "region": "eu", "meter": "m", "a.b": {"c": [1, {"d": "x=y"}]}, "tiny": -5e-2, "user": "bob"}"#;
         let row = Row { properties: Some(properties), attributes: Some(r#"{"model":"o1"}"#), ..row(0, 0, 600) };
         let allows = |conditions: &str| {
             let mut request = ListRecordsRequest::default();

@@ -34,6 +34,15 @@ impl EventProperties {
         self.json.push_str(value.get());
     }
 
+    /// Adds all members of an object.
+    pub fn push_members(&mut self, object: &RawValue) {
+        let members = object.get()[1..object.get().len() - 1].trim_ascii();
+        if !members.is_empty() {
+            self.json.push(if self.json.is_empty() { '{' } else { ',' });
+            self.json.push_str(members);
+        }
+    }
+
     /// Stores the members since [`EventProperties::begin`] for the event at this position.
     pub fn store(&mut self, at: usize, buffer: &mut RecordBuffer) -> Result<PropertiesSpan, Refusal> {
         if self.json.is_empty() {

@@ -64,6 +64,13 @@ fn members_that_the_log_would_lose_are_properties() {
         ("tokens", r#"{"quantity":5, "a" : 1.50, "b":{"c": [1e3,null]}}"#, &[r#"{"a":1.50,"b":{"c": [1e3,null]}}"#]),
         ("tokens", r#"{"quantity":5,"\"é\n":true,"a":1,"a":2}"#, &[r#"{"\"é\n":true,"a":1,"a":2}"#]),
         ("tokens", r#"{"quantity":5,"cut":"a\ud83d"}"#, &[r#"{"cut":"a\ufffd"}"#]),
+        (
+            "tokens",
+            r#"{"quantity":5,"a":1,"properties":{ "model":"m","region":2 }}"#,
+            &[r#"{"a":1,"model":"m","region":2}"#],
+        ),
+        ("tokens", r#"{"quantity":5,"properties":{ }}"#, &[]),
+        ("tokens", r#"{"quantity":5,"properties":"few"}"#, &[r#"{"properties":"few"}"#]),
         ("users", r#"{"quantity":"usr_1","a":1}"#, &[r#"{"a":1,"quantity":"usr_1"}"#]),
         ("users", r#"{"quantity":1.10}"#, &[r#"{"quantity":1.10}"#]),
         ("seconds", r#"{"quantity":1.25}"#, &[r#"{"quantity":1.25}"#]),

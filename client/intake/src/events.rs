@@ -83,6 +83,11 @@ impl Records for Events<'_> {
                     attributes.push((&**name, value()?));
                     attributes[..attributes.len() - 1].iter().any(|(earlier, _)| earlier == name)
                 }
+                None if is_archived && name == "properties" && raw.get().starts_with('{') => {
+                    is_partial = true;
+                    self.properties.push_members(raw);
+                    false
+                }
                 None if self.is_strict => {
                     let next = "remove the attribute from the event's `data`";
                     let detail = format!("meter {} has no attribute '{name}'; {next}", meter.id);

@@ -127,14 +127,11 @@ class Arguments(unittest.TestCase):
         self.assertEqual([line.split("'")[1] for line in logs.output], ["model", "quantity", "amount"])
 
     def test_properties_keep_their_types_and_replace_no_argument(self):
-        properties = {"user": "ann", "ok": True, "timing": {"steps": [0.25, None]}}
-        self.assertEqual(sent("m", "a", 1, properties=properties)["data"], {"quantity": "1", **properties})
-        self.assertEqual(sent("m", "a", properties={"ratio": float("nan")})["data"], {"ratio": "nan"})
+        properties = {"size": "large", "region": "eu", "ok": True, "timing": {"steps": [0.25, None]}}
+        event = sent("m", "a", 1, size="small", properties=properties)
+        self.assertEqual(event["data"], {"quantity": "1", "size": "small", "properties": properties})
+        self.assertEqual(sent("m", "a", properties={"ratio": float("nan")})["data"], {"properties": {"ratio": "nan"}})
         self.assertEqual(sent("m", "a", properties="few")["data"], {"properties": "few"})
-        with self.assertLogs("reckoner") as logs:
-            event = sent("m", "a", 1, size="small", properties={"size": "large", "region": "eu"})
-        self.assertEqual(event["data"], {"quantity": "1", "size": "small"})
-        self.assertEqual([line.split("'")[1] for line in logs.output], ["size", "region"])
 
     def test_each_ignored_field_is_logged(self):
         verdicts = [{"index": at, "verdict": "accepted", "ignored": [name]} for at, name in enumerate("xxy")]

@@ -115,7 +115,7 @@ function entryWith(
     time: instant(time ?? new Date()),
     data: {
       ...fields,
-      ...Object.fromEntries(entriesOf(properties ?? {}).map((member) => propertyOf(member, attributes))),
+      ...(properties && { properties: new Property(Object.fromEntries(entriesOf(properties))) }),
       ...Object.fromEntries(entriesOf(attributes ?? {}).map(attributeOf)),
     },
   };
@@ -135,12 +135,4 @@ function ifPresent<Value>(value: Value | null | undefined, write: (value: Value)
 function attributeOf([name, value]: [string, unknown]): [string, unknown] {
   if (FIELDS.includes(name)) throw new TypeError(`"${name}" is a field of the record; move it out of \`attributes\``);
   return [name, typeof value === "number" ? value : spell(value)];
-}
-
-/** The node reads properties beside the fields and the attributes. */
-function propertyOf([name, value]: [string, unknown], attributes: RecordOptions["attributes"]): [string, Property] {
-  if (FIELDS.includes(name) || entriesOf(attributes ?? {}).some(([other, text]) => other === name && text !== value)) {
-    throw new TypeError(`"${name}" is a field or an attribute of the record; rename it in \`properties\``);
-  }
-  return [name, new Property(value)];
 }

@@ -75,8 +75,6 @@ test("an argument that cannot be sent as given is an error", () => {
     [["m", "a", 1, { time: 0 }], /not a time/],
     [["m", "a", 1, { attributes: { share: 0.1 } }], /safe integer/],
     [["m", "a", 1, { attributes: { quantity: 9 } }], /is a field/],
-    [["m", "a", 1, { properties: { amount: 9 } }], /is a field or an attribute/],
-    [["m", "a", 1, { properties: { model: "a" }, attributes: { model: "b" } }], /is a field or an attribute/],
     [["m", "a", 1, { attributes: { model: { name: "large" } } }], /expected a string/],
     [["m", "a", 1, { attributes: new Map([["model", "large"]]) }], /plain object/],
     [["m", "a", 1, { attributes: { note: "é".repeat(40_000) } }], /the limit is 65536/],
@@ -89,7 +87,7 @@ test("an argument that cannot be sent as given is an error", () => {
 
 test("properties keep their types", () => {
   const properties = { user: "ann", ok: true, timing: { steps: [0.25, null, 2n ** 64n] } };
-  const data = '{"quantity":"1","user":"ann","ok":true,"timing":{"steps":[0.25,null,18446744073709551616]}}';
+  const data = '{"quantity":"1","properties":{"user":"ann","ok":true,"timing":{"steps":[0.25,null,18446744073709551616]}}}';
   assert.equal(entryOf("p", "m", "a", 1, { properties }).line.split('"data":')[1], `${data}}`);
 });
 

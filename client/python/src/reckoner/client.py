@@ -324,27 +324,18 @@ class Reckoner:
 
 
 def _event_data(meter: str, data: dict) -> dict:
-    """The `data` of an event. The node reads attributes and properties beside the fields."""
-    properties = data.pop("properties") if isinstance(data.get("properties"), Mapping) else {}
+    """The `data` of an event. The node reads attributes beside the fields."""
+    properties = {"properties": property_value(data.pop("properties"))} if isinstance(data.get("properties"), Mapping) else {}
     attributes = encode(dict(data.pop("attributes"))) if isinstance(data.get("attributes"), Mapping) else {}
     data = encode(data)
-    properties = {spell(name): property_value(value) for name, value in properties.items()}
-    members = [("attributes", *member) for member in attributes.items()] + [("properties", *member) for member in properties.items()]
-    data = {name: _spell_flag(name, value) for name, value in data.items()}
-    for mapping, name, value in members:
-        value = _spell_flag(name, value) if mapping == "attributes" else value
+    for name, value in attributes.items():
         # These are warnings because such calls have always been accepted, and an exception would lose the usage.
         if name in FIELDS:
             if data.get(name) != value:
-                warn_rarely(f"meter {meter}: {mapping}[{name!r}] is not sent because it names a field; pass {name}= instead")
+                warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because it names a field; pass {name}= instead")
         elif data.setdefault(name, value) != value:
-            warn_rarely(f"meter {meter}: {mapping}[{name!r}] is not sent because the keyword {name}= has another value")
-    return data
-
-
-def _spell_flag(name: str, value: Any) -> Any:
-    """An attribute is a text, even if it is a boolean."""
-    return spell(value) if isinstance(value, bool) and name not in FIELDS else value
+            warn_rarely(f"meter {meter}: attributes[{name!r}] is not sent because the keyword {name}= has another value")
+    return {name: spell(own) if isinstance(own, bool) and name not in FIELDS else own for name, own in data.items()} | properties
 
 
 class _InThreads:

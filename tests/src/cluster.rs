@@ -34,6 +34,7 @@ use reckoner_shard::machine::state::MACHINE_VERSION;
 use tempfile::TempDir;
 use turmoil::net::{TcpListener, TcpStream};
 
+use crate::archive_store::ArchiveStore;
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
 use crate::environment::{BillDisk, FaultyBills, FaultyBlobs, FaultyJournal, FaultySnapshots, FullForGood};
@@ -133,6 +134,8 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// Memory for record ids; the default if absent.
     pub ids_bytes_max: Option<u64>,
+    /// The store of the usage archive, if the run has one.
+    pub archive: Option<ArchiveStore>,
     /// The wire of replication.
     pub wire: Wire,
     /// Counts calls to disks, and ends a node at one.
@@ -342,7 +345,7 @@ impl Machine {
         };
         let bills = FaultyBills { disk: self.bills.clone(), room: room.clone(), life: life.clone(), bug };
         let environment = Environment {
-            archive_connector: None,
+            archive_connector: settings.archive.as_ref().map(|store| store.connector(life.clone())),
             test_clock: None,
             journal: Arc::new(FaultyJournal::open(disk, fatal, life.clone(), bug)),
             snapshots: Arc::new(FaultySnapshots::open(disk, life.clone(), of_snapshots)),

@@ -102,6 +102,8 @@ pub enum ClusterBug {
     ShardStartsOld,
     /// Authorization rounds that overlap are all stored.
     NumberIgnored,
+    /// A file counts as published although the usage archive reported an error.
+    ArchiveErrorsIgnored,
 }
 
 impl ClusterBug {
@@ -112,6 +114,7 @@ impl ClusterBug {
             ClusterBug::HoldsKept => Some(InjectedBug::HoldsKept),
             ClusterBug::ShardStartsOld => Some(InjectedBug::ShardStartsOld),
             ClusterBug::NumberIgnored => Some(InjectedBug::NumberIgnored),
+            ClusterBug::ArchiveErrorsIgnored => Some(InjectedBug::ArchiveErrorsIgnored),
             _ => None,
         }
     }
@@ -196,6 +199,7 @@ pub const FAULTS: &[Fault] = &[
     fault(ClusterBug::HoldsKept, Layer::Nodes, 10),
     fault(ClusterBug::ShardStartsOld, Layer::Nodes, 10),
     fault(ClusterBug::NumberIgnored, Layer::Nodes, 10),
+    fault(ClusterBug::ArchiveErrorsIgnored, Layer::Nodes, 20),
 ];
 
 /// The word of a value on the command line.

@@ -28,6 +28,7 @@ use reckoner_raft::wire::proto::Manifest;
 use reckoner_shard::machine::codec::{Entry, decode_entry};
 use reckoner_shard::machine::command::{Command, TransferStep};
 use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::records::ArchiveCommand;
 
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Life;
@@ -119,7 +120,7 @@ impl FaultyJournal {
 /// The kind of a record that carries a command.
 const NORMAL: u8 = 1;
 
-/// The step of a cycle's close, of a slot move or of an account's that an entry is.
+/// The step of a close, a slot move, an account move or a publication that an entry is.
 fn entry_step(group: GroupId, payload: &[u8]) -> Option<(&'static str, &'static str)> {
     if group == META {
         let command = meta::Entry::decode(payload).ok()?.command?;
@@ -133,6 +134,8 @@ fn entry_step(group: GroupId, payload: &[u8]) -> Option<(&'static str, &'static 
         Command::ImportSlots { .. } => Some(("stage", "stage-flushed")),
         Command::VerifySlots { .. } => Some(("verify", "verify-flushed")),
         Command::FinishMigration { .. } => Some(("settle", "settle-flushed")),
+        Command::Archive(ArchiveCommand::Cut) => Some(("archive-cut", "archive-cut-flushed")),
+        Command::Archive(ArchiveCommand::Published { .. }) => Some(("archive-published", "archive-published-flushed")),
         Command::TransferAccount { step, .. } => Some(match step {
             TransferStep::End => ("account-end", "account-end-flushed"),
             TransferStep::Begin => ("account-begin", "account-begin-flushed"),

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::invoice_numbers;
 use crate::oracle::{RecordTarget, thousandths};
+use crate::usage_archive;
 use crate::world::{CYCLE, NEXT, ROOTS, World, root};
 
 /// Price of a request, and of a unit of transfer, in thousandths of a dollar.
@@ -49,6 +50,9 @@ pub async fn verify(world: World) -> turmoil::Result {
         verify_usage(&world, &client, &name, NEXT, None).await;
     }
     invoice_numbers::verify(&world, &client).await;
+    if let Some(store) = &world.settings.archive {
+        usage_archive::verify(&world, &client, store).await;
+    }
     verify_replicas(&world).await;
     verify_snapshots(&world).await;
     verify_id_runs(&world).await;

@@ -2,6 +2,7 @@
 //! use it are in `it/`.
 
 pub mod account_transfers;
+pub mod archive_store;
 mod business;
 pub mod cli;
 pub mod cluster;
@@ -42,6 +43,7 @@ pub mod soak_command;
 pub mod soak_log;
 pub mod soak_properties;
 pub mod token_holder;
+pub mod usage_archive;
 pub mod virtual_time;
 pub mod world;
 pub mod wrong_machine;

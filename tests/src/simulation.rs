@@ -22,6 +22,7 @@ use reckoner_shard::usage::ids::ID_BYTES;
 use serde_json::json;
 
 use crate::account_transfers::{self, TransferProgress};
+use crate::archive_store::ArchiveStore;
 use crate::business;
 use crate::cluster::{Machine, Settings};
 use crate::cluster_bugs::ClusterBug;
@@ -41,6 +42,7 @@ use crate::producers::Producer;
 use crate::report::{self, Failure, Plan, Report, Run};
 use crate::row_caller::RowCaller;
 use crate::token_holder;
+use crate::usage_archive;
 use crate::world::{CYCLE, CYCLE_END, ROOTS, SharedWorld, World, hierarchy, is_automatic, root};
 
 /// A step of the simulation.
@@ -145,6 +147,9 @@ pub(crate) async fn set_up(world: World) -> turmoil::Result {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     world.heard("applied");
+    if world.settings.archive.is_some() {
+        usage_archive::set_up(&world, &client).await;
+    }
     world.shared.lock().open = true;
     Ok(())
 }
@@ -214,6 +219,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     // In two of three runs, memory holds only 4 to 32 record ids, and the others move to disk.
     let is_of_id_runs = matches!(bug, Some(ClusterBug::IdRunsNotListed | ClusterBug::IdRunsNotFlushed));
     let seals_ids = is_of_id_runs || bug.is_none() && seed % 3 != 0;
+    // Three of five runs keep their records, and so do the runs with crash points.
+    let has_archive = bug.map_or(plan.quiet || seed % 5 >= 2, |bug| bug == ClusterBug::ArchiveErrorsIgnored);
     let settings = Settings {
         seed,
         founders: FOUNDERS,
@@ -221,6 +228,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         base: Timestamp(end.0 - (length.as_nanos() as f64 * before_end) as i64),
         snapshot_bytes: random.random_range(2_000..if snapshots_often { 6_000 } else { 60_000 }),
         ids_bytes_max: seals_ids.then_some((4 << (seed % 4)) * ID_BYTES),
+        archive: has_archive.then(|| ArchiveStore::new(seed, if plan.quiet { Duration::ZERO } else { length })),
         wire: wire.clone(),
         steps: steps.clone(),
         bug,
@@ -344,6 +352,9 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         sim.client(business::actor::NAME, business::actor::work(world.clone()));
         bystanders.push(business::prepaid::NAME.to_owned());
         sim.client(business::prepaid::NAME, business::prepaid::work(world.clone()));
+    }
+    if has_archive {
+        sim.client(usage_archive::NAME, usage_archive::work(world.clone()));
     }
     bystanders.push(outside_caller::NAME.to_owned());
     sim.client(outside_caller::NAME, outside_caller::work(world.clone()));

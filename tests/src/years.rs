@@ -189,6 +189,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         base: BEGIN.parse::<Timestamp>().expect("an instant"),
         snapshot_bytes: random.random_range(2_000..if bug.is_some() { 6_000 } else { 60_000 }),
         ids_bytes_max: None,
+        archive: None,
         wire: wire.clone(),
         steps: Steps::new(None),
         bug,

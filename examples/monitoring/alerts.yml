@@ -131,6 +131,30 @@ groups:
           summary: "Scheduled backups fail. Billing is not affected."
           action: "Run `reckoner cluster status` for the reason, and repair the folder, the bucket or its credentials."
           runbook: docs/operate/backup.md
+      - alert: ReckonerArchiveFailing
+        expr: max(reckoner_archive_failing) > 0
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "The usage archive cannot be written, so records wait on the nodes' disks. Billing is not affected."
+          action: "Run `reckoner archive show` for the reason, and repair the folder, the bucket or its credentials."
+          runbook: docs/operate/archive.md
+      - alert: ReckonerArchiveBehind
+        expr: max(reckoner_backlog_age_seconds{queue="archive_rows"}) > 2 * 3600
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Records have been waiting for more than two hours to be published to the usage archive."
+          action: "Run `reckoner archive show`, and watch the nodes' free disk space."
+          runbook: docs/operate/archive.md
+      - alert: ReckonerArchiveRowsLost
+        expr: max(reckoner_archive_lost_rows_total) > 0
+        for: 0s
+        labels: { severity: ticket }
+        annotations:
+          summary: "The usage archive lacks records that every node had lost. Bills are not affected."
+          action: "Check the nodes' disks. The alert ends when the node that `reckoner cluster status` names restarts."
+          runbook: docs/operate/archive.md
       - alert: ReckonerNotResumed
         expr: max(reckoner_payments_held) > 0
         for: 1h

@@ -107,6 +107,24 @@ tests:
       - { eval_time: 66m, expr: &BackupFailing 'count(ALERTS{alertname="ReckonerBackupFailing", alertstate="firing", severity="page"})', exp_samples: [] }
       - { eval_time: 200m, expr: *BackupFailing, exp_samples: [{ value: 1 }] }
   - input_series:
+      - { series: 'reckoner_archive_failing', values: 0x112 1x5 0x3 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ArchiveFailing 'count(ALERTS{alertname="ReckonerArchiveFailing", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ArchiveFailing, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_backlog_age_seconds{queue="archive_rows"}', values: 3600x120 3660+60x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ArchiveBehind 'count(ALERTS{alertname="ReckonerArchiveBehind", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ArchiveBehind, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_archive_lost_rows_total', values: 0x120 16384x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ArchiveRowsLost 'count(ALERTS{alertname="ReckonerArchiveRowsLost", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ArchiveRowsLost, exp_samples: [{ value: 1 }] }
+  - input_series:
       - { series: 'reckoner_payments_held', values: 0x90 1x120 }
     interval: 1m
     promql_expr_test:

@@ -18,6 +18,11 @@ fn a_restored_cluster_waits() {
 }
 
 #[test]
+fn the_usage_archive_has_every_record_once() {
+    run("test_archive");
+}
+
+#[test]
 fn the_audit_log_lasts_and_has_true_results() {
     run("test_audit");
 }

@@ -4,6 +4,7 @@ use super::*;
 use crate::tables::command::JobRow;
 use crate::tables::command::{Command, ConfirmVoters, NodeRow, OpenJob, encode};
 use crate::tables::state::founding;
+use crate::tables::usage_archive::ArchiveSetting;
 
 fn founded_with(shards: u32) -> MetaState {
     let row = |id| NodeRow { id, address: format!("h:{id}"), ..NodeRow::default() };
@@ -260,4 +261,25 @@ fn layouts_that_leave_slots_out_are_refused() {
         assert_ne!(apply(&mut state, Command::SetLayout(bad)).refusal, 0);
     }
     assert_eq!(apply(&mut state, Command::SetLayout(good)).refusal, 0);
+}
+
+#[test]
+fn a_shard_stays_until_its_outbox_is_known_to_be_empty_in_its_own_archive() {
+    let mut state = founded_with(1);
+    change(&mut state, LayoutChange::Scale(2));
+    change(&mut state, LayoutChange::Stop);
+    state.tables.last_move = 7;
+    let is_removed = |owner: u128, empty_after_move| {
+        let mut state = state.clone();
+        let cluster = owner.to_be_bytes().to_vec().into();
+        state.tables.usage_archive = Some(ArchiveSetting { cluster, ..ArchiveSetting::default() });
+        let mark = state.mark();
+        apply(&mut state, Command::Retire(Retire { shard: 2, empty_after_move }));
+        assert_eq!(state.mark() == mark, state.has_shard(2), "a backup must notice a removal");
+        !state.has_shard(2)
+    };
+    assert!(is_removed(9, Some(7)));
+    assert!(!is_removed(9, None), "nobody has checked");
+    assert!(!is_removed(9, Some(6)), "slots have moved since the check");
+    assert!(!is_removed(8, Some(7)), "the archive is an earlier cluster's");
 }

@@ -51,8 +51,7 @@ class ArchiveTest(unittest.TestCase):
         self.node.run("usage push -f usage.jsonl --producer app")
 
     def publish(self, location):
-        """A change of the setting publishes the waiting rows."""
-        self.node.run("archive stop")
+        """Repeating the setting publishes the waiting rows."""
         self.node.run(f"archive set '{location}'")
         self.assertEqual(self.node.json("archive show")["waiting_rows"], 0)
 
@@ -118,6 +117,48 @@ class ArchiveTest(unittest.TestCase):
 
         self.node.environment["RECKONER_TOKEN"] = self.node.json("token create ops --role operator")["text"]
         self.fails("archive set other", "FORBIDDEN")
+
+    def test_a_copy_resumes_or_is_given_up(self):
+        self.start()
+        self.node.run("archive set first")
+        self.push(A)
+        self.push(B, cycle="2026-10")
+        self.publish("first")
+        for location, last_step in [("second", "--cancel-copy"), ("third", "--copy-from first")]:
+            # A file in the place of October's folder lets the copy fail halfway.
+            self.node.run(f"archive set {location}")
+            (self.folder / location / "cycle=2026-10").touch()
+            self.fails(f"archive set {location} --copy-from first --timeout 3", "keeps trying")
+            self.assertIn("copy from", self.warnings())
+            if last_step != "--cancel-copy":
+                self.node.stop(self.process, signal.SIGKILL)
+                (self.folder / location / "cycle=2026-10").unlink()
+                self.node.serve("data", self.node.address)
+            self.assertEqual(self.node.json(f"archive set {location} {last_step}")["copies"], [])
+        self.assertEqual((self.totals("second"), self.totals("third")), ((1, 600), (2, 1500)))
+
+    def test_three_nodes_keep_every_record_when_the_first_is_lost(self):
+        customers = [f"c{number}" for number in range(8)]
+        self.start(customers, flags="--shards 3")
+        addresses = [free_address(), free_address()]
+        for number, address in enumerate(addresses):
+            self.node.spawn(f"serve --data-dir n{number} --listen {address} --join {self.node.address}", f"{number}.log")
+        self.node.run("cluster status --wait 3")
+        self.node.environment["RECKONER_ENDPOINT"] = ",".join(addresses)
+        self.node.run("archive set usage")
+        self.push(A, customers=customers)
+        self.node.run("cluster shards scale 2 --apply")
+        self.push(B, customers=customers)
+        self.node.stop(self.process, signal.SIGKILL)
+        self.push(A, B, C, customers=customers)
+
+        # A query publishes the customer's rows, in whichever shards they wait.
+        self.node.run("usage records --customer c7 --cycle 2026-09")
+        self.assertEqual(self.select("count(*)", "usage", "where customer = 'c7'"), ["3"])
+        wait_until("the shard is removed", lambda: self.shards() == 2)
+        self.erase("c0")
+        wait_until("the erasure is done", lambda: self.node.json("archive show")["pending_erasures"] == 0)
+        self.assertEqual((self.totals("usage"), self.users("usage")[0]), ((24, 8 * 2000), "c0,NULL,2000"))
 
     def test_a_restored_cluster_copies_only_what_its_state_has_published(self):
         self.start()
@@ -243,7 +284,7 @@ class ArchiveTest(unittest.TestCase):
         def publish_often():
             for number in range(10):
                 self.push((f"s{number}", 1, "bob"))
-                self.node.run(f"archive set old --keep-months {900 + number}")
+                self.node.run("archive set old")
 
         writer, count = threading.Thread(target=publish_often), 0
         writer.start()

@@ -75,7 +75,6 @@ pub async fn work(world: World) -> turmoil::Result {
 /// Compares the archive with the counters, once nobody sends usage any more.
 pub(crate) async fn verify(world: &World, client: &Client, store: &ArchiveStore) {
     let is_complete = async || {
-        // The first call that succeeds is a change, so the shards publish.
         let is_set = set(client, moves(world), KEEP_MONTHS - 1).await.is_ok();
         let status = client.show_archive(ShowArchiveRequest::default()).await;
         is_set

@@ -7,7 +7,7 @@ use reckoner_files::archive::parse_location;
 use reckoner_files::backup::repository::Location;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ArchiveStatus, SetArchiveRequest, ShowArchiveRequest, StopArchiveRequest};
+use reckoner_sdk::proto::{ArchiveCopy, ArchiveStatus, SetArchiveRequest, ShowArchiveRequest, StopArchiveRequest};
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -15,10 +15,8 @@ use tokio::time::{Instant, sleep};
 use crate::output::{Out, count};
 use crate::{Exit, Globals};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Between two lines about the progress of a copy.
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause between two questions about a copy doubles from the first value up to the second.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
 #[derive(Subcommand, Clone, Debug)]
 #[non_exhaustive]
@@ -70,7 +68,8 @@ async fn set(arguments: SetArguments, globals: &Globals, out: &Out) -> Result<Ar
     if arguments.copy_from.is_none() || status.copies.is_empty() {
         return Ok(status);
     }
-    let mut finished = wait_for_copies(&client, out).await?;
+    status.warnings.iter().for_each(|warning| out.warn(warning));
+    let mut finished = wait_for_copies(&client, Duration::from_secs(globals.timeout), out).await?;
     finished.changed = status.changed;
     Ok(finished)
 }
@@ -82,25 +81,31 @@ fn absolute(text: &str) -> Result<String, Error> {
     Ok(path.display().to_string())
 }
 
-async fn wait_for_copies(client: &Client, out: &Out) -> Result<ArchiveStatus, Error> {
-    let mut reported_at: Option<Instant> = None;
+/// Gives up when all copies have been failing for `patience`.
+async fn wait_for_copies(client: &Client, patience: Duration, out: &Out) -> Result<ArchiveStatus, Error> {
+    let (mut pause, mut healthy_at) = (POLL_INTERVALS.0, Instant::now());
     loop {
-        sleep(POLL_INTERVAL).await;
+        sleep(pause).await;
+        pause = (pause * 2).min(POLL_INTERVALS.1);
         let status = client.show_archive(ShowArchiveRequest::default()).await?;
         let Some(copy) = status.copies.iter().find(|copy| copy.error.is_empty()).or(status.copies.first()) else {
             out.say("the copy is complete");
             return Ok(status);
         };
-        if !copy.error.is_empty() {
+        let ArchiveCopy { source, files, copied_files, error, .. } = copy;
+        if error.is_empty() {
+            healthy_at = Instant::now();
+            out.say(&match files {
+                0 => format!("preparing the copy from {source}"),
+                _ => format!("copied {copied_files} of {files} files from {source}"),
+            });
+        } else if healthy_at.elapsed() < patience {
+            out.say(&format!("retrying the copy from {source}: {error}"));
+        } else {
             return Err(Error::invalid(format!(
-                "the copy from {} failed: {}. The cluster keeps trying; see 'reckoner archive show', or give the copy \
-                 up with --cancel-copy",
-                copy.source, copy.error
+                "the copy from {source} fails: {error}. The cluster keeps trying; see 'reckoner archive show', or \
+                 give the copy up with --cancel-copy"
             )));
-        }
-        if copy.files > 0 && reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
-            reported_at = Some(Instant::now());
-            out.say(&format!("copied {} of {} files from {}", copy.copied_files, copy.files, copy.source));
         }
     }
 }

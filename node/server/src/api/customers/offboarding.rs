@@ -26,6 +26,7 @@ use crate::api::invoicing::bills::deadline_of;
 use crate::api::invoicing::{close, issued};
 use crate::api::wire;
 use crate::base::error::ApiError;
+use crate::drive::archive::erasure;
 use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
@@ -155,6 +156,9 @@ async fn remove(
     let links = AccessService(context.clone()).revoke_links_of(caller, customer).await?.len() as u32;
     let view = view_of(context, &root).await?;
     release_accounts(context, &view, &root).await?;
+    if action == OffboardingAction::Erase {
+        erasure::expedite(context, &root).await;
+    }
 
     let verdict = match action {
         _ if done == Done::Unchanged && links == 0 => "same",

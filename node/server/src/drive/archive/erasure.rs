@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use reckoner_files::archive::{Archive, FileName, without_properties};
@@ -9,15 +10,23 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::machine::records::ArchiveCommand;
 use reckoner_shard::placement::slot_of;
+use tokio::time::{sleep, timeout};
 
 use super::{location, outboxes};
-use crate::base::internal::OutboxRequest;
-use crate::peers::calls::READ_PATIENCE;
+use crate::base::internal::rpc::internal;
+use crate::base::internal::{OutboxRequest, RequestErasureRequest};
+use crate::peers::calls::{self, CALL_TIMEOUT, READ_PATIENCE};
 use crate::routing::context::Context;
+use crate::routing::shard_client;
 use crate::tables::usage_archive::ArchiveSetting;
 
 /// The customers of one `Erased` command.
 const CUSTOMERS_PER_COMMAND: usize = 1_024;
+
+/// How long `customers erase` waits for the files. A small archive is done by then.
+const CALLER_PATIENCE: Duration = Duration::from_secs(2);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Customers by slot.
 pub(super) struct ErasedCustomers(BTreeMap<u16, Vec<AccountId>>);
@@ -63,6 +72,32 @@ impl ErasedCustomers {
 
 fn accounts<'a>(names: impl Iterator<Item = &'a String>) -> impl Iterator<Item = AccountId> {
     names.filter_map(|name| AccountId::new(name).ok())
+}
+
+/// Wakes the leader of the metadata group, so that it need not poll the shards. The shard's leader repeats a failed
+/// call.
+pub(super) async fn request(context: &Context) {
+    if context.meta.leads() {
+        return context.usage_archive.erasure_requests.notify_one();
+    }
+    if let Some(channel) = context.meta.leader().and_then(|(_, address)| calls::channel(context, &address).ok()) {
+        let _ = timeout(CALL_TIMEOUT, channel.unary(internal::REQUEST_ERASURE, RequestErasureRequest {})).await;
+    }
+}
+
+/// Starts the erasure of a customer that was just erased in its shard, and waits a moment for it.
+pub(crate) async fn expedite(context: &Arc<Context>, customer: &AccountId) {
+    let shard = shard_client::shard_of(context, slot_of(customer.as_str()));
+    let (Ok(shard), Ok(_)) = (shard, location::own_setting(context)) else { return };
+    let completion = async {
+        request(context).await;
+        while let Ok(outbox) = outboxes::ask(context, shard, OutboxRequest::default()).await
+            && outbox.erasures.iter().any(|pending| pending == customer.as_str())
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = timeout(CALLER_PATIENCE, completion).await;
 }
 
 /// Completes the erasures that are pending in any shard.

@@ -1,7 +1,7 @@
 //! The usage archive: publishes the shards' counted records as Parquet files, and copies, erases and deletes them.
 
 mod copy;
-mod erasure;
+pub(crate) mod erasure;
 pub(crate) mod location;
 pub(crate) mod outboxes;
 mod publication;

@@ -9,10 +9,8 @@ use reckoner_shard::base::time::{HOUR, Timestamp};
 use reckoner_shard::machine::records::{FILE_BLOCKS_MAX, Outbox};
 use tokio::time::{sleep, timeout};
 
-use super::{location, publication, upkeep};
-use crate::base::internal::RequestErasureRequest;
-use crate::base::internal::rpc::internal;
-use crate::peers::calls::{self, CALL_TIMEOUT};
+use super::{erasure, location, publication, upkeep};
+use crate::peers::calls::CALL_TIMEOUT;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::tables::usage_archive::ArchiveSetting;
@@ -62,7 +60,7 @@ async fn look(context: &Arc<Context>) {
 
     let erasures = join_all(shards.iter().map(|shard| timeout(CALL_TIMEOUT, tend(context, shard, &setting)))).await;
     if setting.belongs_to(context.cluster) && erasures.contains(&Ok(true)) {
-        request_erasure(context).await;
+        erasure::request(context).await;
     }
 }
 
@@ -99,14 +97,4 @@ fn is_due(outbox: &Outbox, now: Timestamp) -> bool {
     outbox.next_file().is_some()
         || outbox.sealed().len() >= FILE_BLOCKS_MAX
         || outbox.waiting().next().is_some_and(|block| now.0 - block.since.0 >= ROW_AGE_MAX)
-}
-
-/// Wakes the leader of the metadata group, so that it need not poll the shards. The next look repeats a failed call.
-async fn request_erasure(context: &Context) {
-    if context.meta.leads() {
-        return context.usage_archive.erasure_requests.notify_one();
-    }
-    if let Some(channel) = context.meta.leader().and_then(|(_, address)| calls::channel(context, &address).ok()) {
-        let _ = timeout(CALL_TIMEOUT, channel.unary(internal::REQUEST_ERASURE, RequestErasureRequest {})).await;
-    }
 }

@@ -61,8 +61,8 @@ pub(crate) async fn set(context: &Arc<Context>, request: &SetArchiveRequest) -> 
     if is_new_location {
         after.finished_copies.clear();
         after.pending_copies.retain(|pending| source.is_some() && *pending != target);
-        let is_copied = source.as_ref() == Some(&after.location);
-        warning = before.as_ref().filter(|_| !is_copied && source.is_none()).map(|old| history_stays(old, &target));
+        let left_behind = before.as_ref().filter(|old| source.as_ref() != Some(&old.location));
+        warning = left_behind.map(|old| history_stays(old, &target));
     }
     if request.cancel_copy {
         after.pending_copies.clear();
@@ -113,7 +113,7 @@ async fn read(context: &Arc<Context>) -> Result<(Option<ArchiveSetting>, Vec<Out
     Ok((state.usage_archive().cloned(), outboxes))
 }
 
-/// Stores the setting and gives it to all shards. Returns whether it changed.
+/// Stores the setting, gives it to all shards, and has them publish. Returns whether it changed.
 async fn commit(
     context: &Arc<Context>,
     before: Option<ArchiveSetting>,
@@ -129,7 +129,7 @@ async fn commit(
     }
     outboxes::configure_all(context, &after).await?;
     location::probe(context).await;
-    if is_changed && after.belongs_to(context.cluster) {
+    if after.belongs_to(context.cluster) {
         // A failure shows in the status that the caller gets.
         let _ = timeout(PUBLISH_PATIENCE, outboxes::publish_all(context)).await;
     }

@@ -9,12 +9,11 @@ use reckoner_client::archive::{Archive, read_rows};
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::proto::{ArchiveStatus, GetUsageRequest, SetArchiveRequest, ShowArchiveRequest};
-use reckoner_shard::base::money::SCALE;
+use reckoner_shard::base::money::{SCALE, parse_scaled};
 use reckoner_shard::placement::slot_of;
 use tokio::time::sleep;
 
 use crate::archive_store::ArchiveStore;
-use crate::final_checks::millionths;
 use crate::imported_customers;
 use crate::world::{CYCLE, NEXT, ROOTS, World, root};
 
@@ -30,10 +29,7 @@ const SECOND_LOCATION: &str = "/second";
 /// So many months that nothing expires. Each change adds one.
 const KEEP_MONTHS: u32 = 100;
 
-/// The files have quantities with more decimals than the checks.
-const UNITS_PER_MILLIONTH: i128 = 10_i128.pow(SCALE - 6);
-
-/// The sum in millionths and the number of records, by account and meter.
+/// The sum at 12 decimals and the number of records, by account and meter.
 type Totals = BTreeMap<(String, String), (i128, u64)>;
 
 async fn set(client: &Client, is_moved: bool, keep_months: u32) -> Result<ArchiveStatus, Error> {
@@ -122,7 +118,7 @@ async fn read(archive: &Archive) -> Result<BTreeMap<(String, String), Totals>, S
                 }
                 let of_customer = totals.entry((row.customer.to_owned(), cycle.to_string())).or_default();
                 let (sum, records) = of_customer.entry((row.account.to_owned(), row.meter.to_owned())).or_default();
-                (*sum, *records) = (*sum + row.counted.unwrap_or(0) / UNITS_PER_MILLIONTH, *records + 1);
+                (*sum, *records) = (*sum + row.counted.unwrap_or(0), *records + 1);
             });
             visited.map_err(|error| error.to_string())?;
         }
@@ -140,7 +136,7 @@ async fn counters(world: &World, client: &Client, customer: &str, cycle: &str) -
         for counter in reply.counters {
             let (sum, records) = totals.entry((counter.account, counter.meter)).or_default();
             (*sum, *records) =
-                (*sum + millionths(&counter.quantity).unwrap_or(i128::MIN / 2), *records + counter.records);
+                (*sum + parse_scaled(&counter.quantity, SCALE).expect("a decimal"), *records + counter.records);
         }
         if reply.next_page_token.is_empty() {
             return Some(totals);

@@ -1,5 +1,5 @@
-//! Copies the files of earlier locations to the present one. Files that are there already are skipped, so a copy resumes
-//! after any interruption. The earlier location is only read.
+//! Copies the files of earlier locations to the present one. Files that are there already are skipped, so a copy
+//! resumes after any interruption. The earlier location is only read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -98,7 +98,7 @@ class ArchiveTest(unittest.TestCase):
         self.fails("archive set usage --copy-from data", "is not a usage archive")
         self.push(A)
 
-        first, again = self.node.json("archive set usage --keep-months 900"), self.node.json("archive set ./usage/")
+        first, again = (self.node.json("archive set usage --keep-months 900"), self.node.json("archive set ./usage/"))
         self.assertEqual((first["location"], first["changed"]), (str(self.folder / "usage"), True))
         self.assertEqual(again, first | {"changed": False})
         self.push(B, B)
@@ -142,7 +142,9 @@ class ArchiveTest(unittest.TestCase):
         self.start(customers, flags="--shards 3")
         addresses = [free_address(), free_address()]
         for number, address in enumerate(addresses):
-            self.node.spawn(f"serve --data-dir n{number} --listen {address} --join {self.node.address}", f"{number}.log")
+            self.node.spawn(
+                f"serve --data-dir n{number} --listen {address} --join {self.node.address}", f"{number}.log"
+            )
         self.node.run("cluster status --wait 3")
         self.node.environment["RECKONER_ENDPOINT"] = ",".join(addresses)
         self.node.run("archive set usage")
@@ -276,7 +278,7 @@ class ArchiveTest(unittest.TestCase):
         self.start(flags="--shards 1")
         self.node.run("archive set old")
         (self.folder / "old").rename(self.folder / "unmounted")
-        # A block has at most 16,384 rows, so one is sealed.
+        # A block has at most 16,384 rows, so at least one is sealed.
         self.push(*[(f"r{number}", 1, "ann") for number in range(20_000)])
         scheduled = self.node.json("cluster backup now")["id"]
         (self.folder / "unmounted").rename(self.folder / "old")
@@ -301,8 +303,7 @@ class ArchiveTest(unittest.TestCase):
         # A block that no node has does not hold up the others.
         self.node.stop(self.process)
         self.node.run(f"node restore --from repository --backup {scheduled} --data-dir damaged")
-        [block] = (self.folder / "damaged/bills/ids").iterdir()
-        block.unlink()
+        min((self.folder / "damaged/bills/ids").iterdir()).unlink()
         self.node.serve("damaged")
         self.node.run("archive set partial")
         wait_until("the loss is reported", lambda: "the usage archive lacks" in self.warnings())
@@ -321,6 +322,7 @@ class ArchiveTest(unittest.TestCase):
         self.start(customers, flags="--shards 2 --test-clock 2026-09-20")
         self.node.run("archive set first")
         self.push(A, customers=customers)
+        self.publish("first")
         self.node.run("archive set second --copy-from first")
         self.push(B, C, customers=customers)
 

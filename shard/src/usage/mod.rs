@@ -16,6 +16,7 @@ pub mod observation;
 pub mod recent_ids;
 pub mod record;
 pub mod segment;
+mod segment_reader;
 #[cfg(test)]
 mod segment_test;
 pub mod segment_writer;

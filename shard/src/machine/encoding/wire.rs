@@ -5,7 +5,7 @@ use prost::{Message, Oneof};
 
 use super::wire_causes::{OneOff, Void};
 pub use super::wire_moves::{ActivateCatalogue, HoldCatalogue, SlotRange};
-pub use super::wire_verdicts::{BatchVerdict, SegmentVerdict, VerdictRange};
+pub use super::wire_verdicts::{BatchVerdict, Refusal, SegmentVerdict, VerdictRange};
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Commands {
@@ -513,14 +513,6 @@ pub struct EnrolmentVerdicts {
     /// One for each that is refused.
     #[prost(message, repeated, tag = "3")]
     pub refusals: Vec<Refusal>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct Refusal {
-    #[prost(uint32, tag = "1")]
-    pub reason: u32,
-    #[prost(string, tag = "2")]
-    pub detail: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,8 +1,14 @@
-//! The verdicts of a batch of usage as protobuf messages.
+//! Rejections and the verdicts of a batch of usage as protobuf messages.
 
 use prost::Message;
 
-use super::wire::Refusal;
+#[derive(Clone, PartialEq, Message)]
+pub struct Refusal {
+    #[prost(uint32, tag = "1")]
+    pub reason: u32,
+    #[prost(string, tag = "2")]
+    pub detail: String,
+}
 
 #[derive(Clone, PartialEq, Message)]
 pub struct BatchVerdict {

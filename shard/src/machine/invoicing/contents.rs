@@ -57,6 +57,13 @@ impl ContentId {
     }
 }
 
+impl Block {
+    /// The id of a sealed block's bytes.
+    pub fn content(&self) -> ContentId {
+        ContentId { cycle: self.since.cycle(), slot: ID_RUN_SLOT, hash: self.hash }
+    }
+}
+
 impl View {
     /// The cycles of which the state names anything.
     pub fn billed_cycles(&self) -> BTreeSet<CycleId> {

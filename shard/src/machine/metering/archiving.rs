@@ -1,11 +1,16 @@
-//! Turns the counted records of a segment into rows of the usage archive.
+//! Turns counted records into rows of the usage archive, and applies the archive's commands.
+
+use std::sync::Arc;
 
 use super::counting::Addition;
 use super::record::{Record, RecordName};
+use crate::base::formats::THIRD_MACHINE;
+use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::machine::command::Effect;
-use crate::machine::records::Outbox;
-use crate::machine::state::SlotData;
+use crate::machine::command::{Done, Effect};
+use crate::machine::invoicing::contents::ContentId;
+use crate::machine::records::{ArchiveCommand, Block, Outbox};
+use crate::machine::state::{SlotData, State};
 use crate::usage::archive_rows::{ArchiveRecord, ArchiveRow};
 use crate::usage::segment::{Properties, Segment, signed};
 
@@ -82,8 +87,41 @@ impl<'a> Recorder<'a> {
             late: addition.late,
             counted: addition.quantity,
         });
-        self.outbox.append(&kept, rows, self.effects);
+        self.outbox.append(&kept, rows, &mut |block, bytes| self.effects.push(sealed(block, bytes)));
         data.archive_rows += self.additions.len() as u64;
         self.additions.clear();
     }
+}
+
+impl State {
+    /// The counted records that are not in the archive yet.
+    #[doc(hidden)]
+    pub fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    pub(in crate::machine) fn change_archive(
+        &mut self,
+        command: &ArchiveCommand,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        if self.machine < THIRD_MACHINE {
+            let detail = "the usage archive needs every node to run this release; finish the upgrade and try again";
+            return Err(Refusal::new(Reason::ResourceExhausted, detail));
+        }
+        let outbox = Arc::make_mut(&mut self.outbox);
+        let is_changed = match command {
+            ArchiveCommand::Configure { version, is_recording } => outbox.configure(*version, *is_recording),
+            ArchiveCommand::Cut => outbox.cut(&mut |block, bytes| effects.push(sealed(block, bytes))),
+            ArchiveCommand::Published { number, version } => outbox.published(*number, *version),
+            ArchiveCommand::Erased { customers } => outbox.erased(customers),
+        };
+        Ok(if is_changed { Done::Changed } else { Done::Unchanged })
+    }
+}
+
+/// Has every replica store a block that has left memory.
+fn sealed(block: Block, bytes: Vec<u8>) -> Effect {
+    let ContentId { cycle, slot, hash } = block.content();
+    Effect::ContentMade { slot, cycle, hash, bytes }
 }

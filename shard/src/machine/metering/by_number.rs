@@ -1,6 +1,6 @@
 //! Counts the records of a segment that have sequence numbers: recognises duplicates and remembers new numbers.
 
-use super::ingest::SegmentCounter;
+use super::ingest::{Order, SegmentCounter};
 use super::record::{Record, RecordName};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -13,17 +13,6 @@ use crate::usage::segment::{Reference, signed};
 
 /// Records decoded at once: their columns fit the first-level cache, and their adds overlap in flight.
 const BLOCK: usize = 128;
-
-/// What the numbers of a segment say of those between them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
-    /// What lies between is for other slots.
-    Rising,
-    /// Nothing: each stands for itself.
-    None,
-    /// Nothing, and they came to another slot first.
-    Rerouted,
-}
 
 impl SegmentCounter<'_> {
     /// Records by number from a producer that sends in order: above what came before all are new.

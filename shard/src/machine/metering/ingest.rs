@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::archiving::Recorder;
-use super::by_number::Order;
 use super::counting::count;
 use super::first_use::FIRST_USE_STEPS;
 use super::id_store::IdStore;
@@ -301,6 +300,17 @@ impl Ranges {
         let front = VerdictRange { first: 0, count: self.accepted, verdict: Verdict::Accepted { late: false } };
         (self.accepted > 0).then_some(front).into_iter().chain(self.rest).collect()
     }
+}
+
+/// What the numbers of a segment say of those between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Order {
+    /// What lies between is for other slots.
+    Rising,
+    /// Nothing: each stands for itself.
+    None,
+    /// Nothing, and they came to another slot first.
+    Rerouted,
 }
 
 /// Counts one segment.

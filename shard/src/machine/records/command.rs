@@ -1,15 +1,8 @@
 //! The log commands of the usage archive.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use super::outbox::Outbox;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::machine::command::{Done, Effect};
-use crate::machine::state::State;
 
 /// Each is safe to repeat. The log stores variants by position, so new ones are appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,32 +24,5 @@ impl ArchiveCommand {
 
     pub(in crate::machine) fn decode(bytes: &[u8]) -> Result<ArchiveCommand, String> {
         postcard::from_bytes(bytes).map_err(|error| format!("an archive command cannot be decoded: {error}"))
-    }
-}
-
-impl State {
-    /// The counted records that are not in the archive yet.
-    #[doc(hidden)]
-    pub fn outbox(&self) -> &Outbox {
-        &self.outbox
-    }
-
-    pub(in crate::machine) fn change_archive(
-        &mut self,
-        command: &ArchiveCommand,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Done, Refusal> {
-        if self.machine < THIRD_MACHINE {
-            let detail = "the usage archive needs every node to run this release; finish the upgrade and try again";
-            return Err(Refusal::new(Reason::ResourceExhausted, detail));
-        }
-        let outbox = Arc::make_mut(&mut self.outbox);
-        let is_changed = match command {
-            ArchiveCommand::Configure { version, is_recording } => outbox.configure(*version, *is_recording),
-            ArchiveCommand::Cut => outbox.cut(effects),
-            ArchiveCommand::Published { number, version } => outbox.published(*number, *version),
-            ArchiveCommand::Erased { customers } => outbox.erased(customers),
-        };
-        Ok(if is_changed { Done::Changed } else { Done::Unchanged })
     }
 }

@@ -8,11 +8,8 @@ use std::collections::BTreeSet;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::time::Timestamp;
-use crate::machine::command::Effect;
-use crate::machine::invoicing::contents::ContentId;
 use crate::placement::SlotRange;
 use crate::usage::archive_rows::{ArchiveRecord, ArchiveRow, BLOCK_FORMAT, write_record};
-use crate::usage::id_runs::ID_RUN_SLOT;
 
 /// A block is sealed when it has this many bytes.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -21,23 +18,19 @@ const BLOCK_ROWS: u32 = 1 << 14;
 /// The blocks of one file.
 pub const FILE_BLOCKS_MAX: usize = 64;
 
+/// Takes a block that has been sealed, with its bytes.
+type BlockSink<'a> = &'a mut dyn FnMut(Block, Vec<u8>);
+
 /// Some consecutive rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block {
     /// Of its bytes; zero while it is open.
-    pub(super) hash: Hash,
+    pub(in crate::machine) hash: Hash,
     pub rows: u32,
     /// The lowest and the highest slot of its rows.
     pub slots: SlotRange,
     /// When its first row was counted.
     pub since: Timestamp,
-}
-
-impl Block {
-    /// The id of a sealed block's bytes.
-    pub fn content(&self) -> ContentId {
-        ContentId { cycle: self.since.cycle(), slot: ID_RUN_SLOT, hash: self.hash }
-    }
 }
 
 /// A file that is cut and not published. It becomes one Parquet file for each cycle of its rows.
@@ -113,7 +106,7 @@ impl Outbox {
         &mut self,
         record: &ArchiveRecord<'_>,
         rows: impl ExactSizeIterator<Item = ArchiveRow<'a>>,
-        effects: &mut Vec<Effect>,
+        store: BlockSink<'_>,
     ) {
         let slots = SlotRange { first: record.slot.0, last: record.slot.0 };
         let empty = || (Block { hash: Hash::default(), rows: 0, slots, since: record.received }, vec![BLOCK_FORMAT]);
@@ -121,15 +114,14 @@ impl Outbox {
         (block.rows, block.slots) = (block.rows + rows.len() as u32, covering(block.slots, slots));
         write_record(bytes, record, rows);
         if bytes.len() >= BLOCK_BYTES || block.rows >= BLOCK_ROWS {
-            self.seal(effects);
+            self.seal(store);
         }
     }
 
-    fn seal(&mut self, effects: &mut Vec<Effect>) {
+    fn seal(&mut self, store: BlockSink<'_>) {
         let Some((block, bytes)) = self.open.take() else { return };
         let block = Block { hash: *blake3::hash(&bytes).as_bytes(), ..block };
-        let ContentId { cycle, slot, hash } = block.content();
-        effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
+        store(block, bytes);
         self.sealed.push(block);
     }
 
@@ -142,7 +134,7 @@ impl Outbox {
 
     // The functions below apply the commands of their names, and return whether anything changed.
 
-    pub(super) fn configure(&mut self, version: u64, is_recording: bool) -> bool {
+    pub(in crate::machine) fn configure(&mut self, version: u64, is_recording: bool) -> bool {
         let is_newer = version > self.version;
         if is_newer {
             (self.version, self.is_recording) = (version, is_recording);
@@ -150,19 +142,19 @@ impl Outbox {
         is_newer
     }
 
-    pub(super) fn cut(&mut self, effects: &mut Vec<Effect>) -> bool {
+    pub(in crate::machine) fn cut(&mut self, store: BlockSink<'_>) -> bool {
         if self.cut > 0 {
             return false;
         }
         if self.sealed.len() < FILE_BLOCKS_MAX {
-            self.seal(effects);
+            self.seal(store);
         }
         self.cut = self.sealed.len().min(FILE_BLOCKS_MAX);
         self.cut > 0
     }
 
     /// A file that was written under an earlier setting may be at another location, so it is written again.
-    pub(super) fn published(&mut self, number: u64, version: u64) -> bool {
+    pub(in crate::machine) fn published(&mut self, number: u64, version: u64) -> bool {
         if self.cut == 0 || (number, version) != (self.published_files + 1, self.version) {
             return false;
         }
@@ -172,7 +164,7 @@ impl Outbox {
         true
     }
 
-    pub(super) fn erased(&mut self, customers: &[AccountId]) -> bool {
+    pub(in crate::machine) fn erased(&mut self, customers: &[AccountId]) -> bool {
         customers.iter().filter(|customer| self.erasures.remove(*customer)).count() > 0
     }
 }

@@ -10,6 +10,7 @@ pub mod push;
 pub mod push_arguments;
 mod push_report;
 pub mod records;
+pub mod repair;
 mod restate;
 mod sending;
 mod survey;

@@ -13,6 +13,7 @@ use super::costs::{self, CostsArguments};
 use super::push;
 use super::push_arguments::PushArguments;
 use super::records::{self, RecordsArguments};
+use super::repair::{self, BackfillArguments, RetractArguments};
 use crate::Exit;
 use crate::Globals;
 use crate::output::{Out, shell_word};
@@ -35,6 +36,12 @@ pub enum UsageCommand {
     /// List or group a customer's records from the usage archive, such as those behind a line of a bill. Exits with
     /// code 2 if they do not add up to the bill or the counters
     Records(Box<RecordsArguments>),
+    /// Take back records from the usage archive by sending their opposites. Shows a preview unless --apply is given.
+    /// Repeating it changes nothing
+    Retract(Box<RetractArguments>),
+    /// Count one meter's records from the usage archive on a new meter. Shows a preview unless --apply is given.
+    /// Repeating it changes nothing
+    Backfill(Box<BackfillArguments>),
 }
 
 /// Arguments of `usage get`.
@@ -58,6 +65,8 @@ pub async fn run(command: UsageCommand, globals: &Globals, out: &Out) -> Result<
         UsageCommand::Get(arguments) => get(&arguments, globals, out).await,
         UsageCommand::Costs(arguments) => costs::run(arguments, globals, out).await,
         UsageCommand::Records(arguments) => records::run(*arguments, globals, out).await,
+        UsageCommand::Retract(arguments) => Box::pin(repair::retract(*arguments, globals, out)).await,
+        UsageCommand::Backfill(arguments) => Box::pin(repair::backfill(*arguments, globals, out)).await,
         #[cfg(feature = "kafka")]
         UsageCommand::Consume(arguments) => super::consume::command::run(*arguments, globals, out).await,
         #[cfg(not(feature = "kafka"))]

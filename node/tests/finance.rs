@@ -78,6 +78,11 @@ fn bills_lead_to_their_records() {
 }
 
 #[test]
+fn records_are_retracted_and_backfilled_once() {
+    run("test_repairs");
+}
+
+#[test]
 fn compact_invoices_have_one_line_for_each_price() {
     run("test_compact_invoices");
 }

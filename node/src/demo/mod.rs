@@ -6,6 +6,7 @@ mod check;
 mod example;
 mod payments;
 mod race;
+mod records;
 mod screen;
 mod stay;
 mod story;

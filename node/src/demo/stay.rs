@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
+use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequestV2, UsageRowV2, VerdictKind};
 use reckoner_sdk::source::finding::Source;
 use reckoner_server::base::clock::{Clock, SystemClock};
 use reckoner_server::base::config::Config;
@@ -21,9 +21,9 @@ use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::payments;
 use super::screen::Screen;
 use super::town::{self, Customer};
+use super::{payments, records};
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;
@@ -101,6 +101,7 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
 
     let address = cluster.endpoints().remove(0);
     let life = async {
+        repeat(|| async { records::keep_in(&client, folder.path()).await.map(Some) }).await?;
         screen.step(&format!("Sign up {customers} sample customers and a marketplace seller"));
         sign_up(&client, &town, first).await?;
         repeat(|| payments::add_profiles_and_cards(&client, &town)).await?;
@@ -168,7 +169,7 @@ async fn history(
     for (index, cycle) in months.enumerate() {
         clock.set(Timestamp(cycle.end().0 + 5 * DAY + 6 * HOUR));
         let days = (cycle.start().0..cycle.end().0.min(today.0)).step_by(DAY as usize).map(Timestamp);
-        let rows: Vec<UsageRow> =
+        let rows: Vec<UsageRowV2> =
             days.flat_map(|day| town.iter().flat_map(move |own| own.usage(day, 1, today))).collect();
         screen.step(&format!(
             "{cycle}: push {} usage records{}",
@@ -231,13 +232,15 @@ async fn live(client: &Client, town: &[Customer]) -> Result<()> {
     for round in 0_u64.. {
         let now = SystemClock.now();
         let awake = (0..).zip(town).filter(|(number, _)| *number == 0 || number % 10 == round % 10);
-        let mut rows: Vec<UsageRow> = awake.flat_map(|(_, own)| own.usage(now, LIVE_PARTS, now)).collect();
+        let mut rows: Vec<UsageRowV2> = awake.flat_map(|(_, own)| own.usage(now, LIVE_PARTS, now)).collect();
         if let Some(row) = rows.last().filter(|_| round % MISTAKE_ROUNDS == 0) {
-            let wrong = match round / MISTAKE_ROUNDS % 2 {
-                0 => UsageRow { usage_type: "reqests".to_owned(), ..row.clone() },
-                _ => UsageRow { quantity: "0.5".to_owned(), ..row.clone() },
-            };
-            rows.push(UsageRow { id: format!("mistake-{round}"), ..wrong });
+            let mut wrong = row.clone();
+            wrong.id = format!("mistake-{round}");
+            match round / MISTAKE_ROUNDS % 2 {
+                0 => wrong.usage_type = "reqests".to_owned(),
+                _ => wrong.quantity = "0.5".to_owned(),
+            }
+            rows.push(wrong);
         }
         let _ = push(client, rows).await;
         sleep(LIVE_INTERVAL).await;
@@ -246,8 +249,10 @@ async fn live(client: &Client, town: &[Customer]) -> Result<()> {
 }
 
 /// Sends records; `None` if some have to be sent again, and an error if one is rejected.
-async fn push(client: &Client, rows: Vec<UsageRow>) -> Result<Option<()>> {
-    let reply = client.push_rows(PushRowsRequest { producer: PRODUCER.to_owned(), epoch: None, rows }).await?;
+async fn push(client: &Client, rows: Vec<UsageRowV2>) -> Result<Option<()>> {
+    let mut request = PushRowsRequestV2::default();
+    (request.producer, request.rows) = (PRODUCER.to_owned(), rows);
+    let reply = client.push_rows_v2(request).await?;
     if let Some(verdict) = reply.verdicts.iter().find(|own| own.kind() == VerdictKind::Refused) {
         bail!("a record was rejected: {:?}", verdict.refusal);
     }

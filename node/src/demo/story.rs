@@ -29,7 +29,7 @@ use tokio::sync::Notify;
 
 use super::example::{Example, FOCUS, FOCUS_EXPECTED, TOKENS};
 use super::screen::Screen;
-use super::{check, race};
+use super::{check, race, records, town};
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;
@@ -52,6 +52,8 @@ pub async fn run() -> Result<bool> {
     let mut cluster = LocalCluster::start(config).await?;
     screen.say(&format!("listening on {}", cluster.endpoints().join(", ")));
     let client = cluster.client();
+    records::keep_in(&client, folder.path()).await?;
+    screen.say("a usage archive keeps every counted record as a row of Parquet");
 
     tell(&mut screen, &mut cluster, &client, folder.path(), &FOCUS, true).await?;
     screen
@@ -108,7 +110,8 @@ async fn tell(
     let mut killed = None;
     for (part, rows) in records.chunks(records.len().div_ceil(PARTS)).enumerate() {
         for record in rows {
-            batcher.push_record(None, record).await?;
+            let properties = town::properties(&[record.start.0 as u64]);
+            batcher.push_record_with_properties(None, record, &properties).await?;
         }
         if kill && part == PARTS / 2 {
             // Records are on their way: what was acknowledged must survive, what was not is sent again.
@@ -189,7 +192,7 @@ async fn tell(
     screen.check(same && holds, &format!("the bill has the same hash on all {NODES} nodes: {hash}…"));
     let same = states.len() == NODES as usize && states.iter().collect::<BTreeSet<_>>().len() == 1;
     screen.check(same, &format!("all {NODES} replicas of the shard hold the same state"));
-    Ok(())
+    records::check_bill(screen, client, example, &bill.number).await
 }
 
 async fn race_for_credit(screen: &mut Screen, cluster: &mut LocalCluster, client: &Client) -> Result<()> {

@@ -1,7 +1,7 @@
 //! The customers of the demo's town: their documents, and what they use. All of it follows from their numbers, so every
 //! run shows the same town.
 
-use reckoner_sdk::proto::UsageRow;
+use reckoner_sdk::proto::{UsageRow, UsageRowV2};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use serde_json::{Value, json};
 
@@ -35,6 +35,10 @@ const METERS: [(&str, &str, u64); 7] = [
 pub const SELLER: &str = "dbco";
 
 const REGIONS: [&str; 3] = ["eu-central", "eu-west", "us-east"];
+
+/// Values of the records' properties.
+const USERS: [&str; 6] = ["ann", "bob", "chen", "dara", "emil", "farah"];
+const PROJECTS: [&str; 3] = ["checkout", "search", "reports"];
 
 /// How a customer pays its bills.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -154,7 +158,7 @@ impl Customer {
     }
 
     /// What it uses at a time, for one of so many `parts` of the day.
-    pub fn usage(&self, at: Timestamp, parts: u64, today: Timestamp) -> Vec<UsageRow> {
+    pub fn usage(&self, at: Timestamp, parts: u64, today: Timestamp) -> Vec<UsageRowV2> {
         let (day, number) = (at.0.div_euclid(DAY) as u64, u64::from(self.number));
         let Ok(age) = u64::try_from(at.0.div_euclid(DAY) - self.first.start().0.div_euclid(DAY)) else {
             return Vec::new();
@@ -173,7 +177,7 @@ impl Customer {
             for (index, account) in (0..).zip(&self.accounts).filter(|_| is_used) {
                 let noise = 80 + draw(&[number, meter, index, at.0 as u64]) % 40;
                 let quantity = daily * self.size * trend * week * noise / 1_000_000 / (1 + 2 * index) / parts;
-                rows.extend((quantity > 0).then(|| UsageRow {
+                let mut row = UsageRowV2::from(UsageRow {
                     id: format!("{account}/{usage_type}/{}", at.0 / 1_000_000),
                     account: account.clone(),
                     service: service.to_owned(),
@@ -182,7 +186,9 @@ impl Customer {
                     quantity: quantity.to_string(),
                     start_ns: at.0,
                     ..UsageRow::default()
-                }));
+                });
+                row.properties = properties(&[number, meter, index, at.0 as u64]);
+                rows.extend((quantity > 0).then_some(row));
             }
         }
         rows
@@ -192,6 +198,13 @@ impl Customer {
 /// The town's catalogues, plans and seller as YAML.
 pub fn prices(first: CycleId) -> String {
     concat!(include_str!("town.yaml"), "---\n", include_str!("seller.yaml")).replace("FIRST_MONTH", &first.to_string())
+}
+
+/// Made-up properties of a record, which are the same for the same keys.
+pub fn properties(keys: &[u64]) -> String {
+    let number = draw(keys) as usize;
+    let (user, project) = (USERS[number % USERS.len()], PROJECTS[number / USERS.len() % PROJECTS.len()]);
+    json!({ "user": user, "project": project }).to_string()
 }
 
 /// A number that looks drawn, and is the same for the same keys.

@@ -78,6 +78,11 @@ fn prepaid_usage_is_authorized_and_billed_through_time() {
 }
 
 #[test]
+fn records_are_found_retracted_and_backfilled() {
+    check_page("docs/usage/records.md", Comparison::Lines);
+}
+
+#[test]
 fn documents_get_hints_and_change_in_part() {
     check_page("docs/pricing/documents.md", Comparison::Lines);
 }

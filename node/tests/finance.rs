@@ -48,6 +48,11 @@ fn customers_serve_themselves() {
 }
 
 #[test]
+fn links_show_records_only_if_they_allow_it() {
+    run("test_customer_records");
+}
+
+#[test]
 fn sellers_serve_themselves() {
     run("test_seller_access");
 }

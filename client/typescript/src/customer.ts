@@ -81,9 +81,10 @@ export class Customer {
   /**
    * Returns the URL of the customer's own page, valid for an hour by default. Create one for each visit. Every link can
    * read bills, pay them and replace the card. `allow` adds changes that the catalogue's `self_service` offers.
+   * `records` shows the customer's records in the usage archive, with all their properties.
    */
   async link(
-    options: { allow?: ("credits" | "plans" | "cancel" | "offers" | "address")[]; minutes?: number } = {},
+    options: { allow?: ("credits" | "plans" | "cancel" | "offers" | "address" | "records")[]; minutes?: number } = {},
   ): Promise<string> {
     return (await this.#api.selfServiceCreateSession(this.id, options)).url;
   }

@@ -92,14 +92,14 @@ class Customer:
 
     def link(
         self,
-        allow: Sequence[Literal["credits", "plans", "cancel", "offers", "address"]] = (),
+        allow: Sequence[Literal["credits", "plans", "cancel", "offers", "address", "records"]] = (),
         *,
         minutes: int | None = None,
     ) -> str:
         """Return the URL of the customer's own page, valid for an hour by default. Create one for each visit.
 
         Every link can read bills, pay them and replace the card. `allow` adds changes that the catalogue's
-        `self_service` offers.
+        `self_service` offers. `records` shows the customer's records in the usage archive, with all their properties.
         """
         return self._api.self_service_create_session(self.id, allow=list(allow), minutes=minutes).url
 

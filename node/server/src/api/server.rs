@@ -168,7 +168,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::amendments::service(grants::AmendmentsService(context.clone())),
         rpc::bills::service(bills::BillsService(context.clone())),
         rpc::costs::service(costs::CostsService(context.clone())),
-        rpc::records::service(super::metering::records::service::RecordsService(context.clone())),
+        rpc::records::service(super::metering::records::service::RecordsService::new(context.clone())),
         rpc::invoices::service(invoices::InvoicesService(context.clone())),
         rpc::numbers::service(numbers::NumbersService(context.clone())),
         rpc::offboarding::service(offboarding::OffboardingService(context.clone())),

@@ -9,7 +9,7 @@ pub mod grant;
 pub mod grpc;
 mod if_match;
 mod jwt;
-mod rates;
+pub(crate) mod rates;
 pub(crate) mod results;
 #[cfg(test)]
 mod roles_test;

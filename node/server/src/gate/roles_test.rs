@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 67] = [
+const TABLE: [(&str, Confinement, &str); 68] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows Authorizations.Authorize Authorizations.Release"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars Usage.Settings TestClock.Show"),
@@ -36,6 +36,7 @@ const TABLE: [(&str, Confinement, &str); 67] = [
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),
     ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
+    ("RBAC", ByCustomer, "Records.List"),
     ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties Authorizations.Totals"),
     ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments Profiles.Show Payments.ShowSettlement"),
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),
@@ -76,7 +77,7 @@ const TABLE: [(&str, Confinement, &str); 67] = [
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit Access.ReadCustomerAudit"),
     ("RBAC", ByCustomer, "Payments.ListPayers Sellers.ListSales Invoices.List Costs.Query"),
-    ("RBA", ByCustomer, "Sellers.ListAgreements Records.List"),
+    ("RBA", ByCustomer, "Sellers.ListAgreements"),
     ("BC", ByCustomer, "Payments.Pay"),
     ("B", ByCustomer, "SelfService.CreateSession"),
     ("BC", ByCustomer, "SelfService.ListChoices SelfService.BuyCredits SelfService.PreviewPlan"),
@@ -89,7 +90,7 @@ const TABLE: [(&str, Confinement, &str); 67] = [
     ("B", Closed, "Payments.PutOpening Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
     ("RBA", ByCustomer, "Events.ListWatches Events.ListEvents"),
     ("RBA", Closed, "Events.ListAllEvents Events.ExportJournal"),
-    ("RBAC", Open, "Collection.GetCollectionSettings"),
+    ("RBAC", Open, "Collection.GetCollectionSettings Records.Availability"),
     ("BC", ByCustomer, "Collection.CreateCheckout Collection.CompleteCheckout"),
     ("B", ByCustomer, "Collection.PutMandate"),
     ("B", Closed, "Collection.RetryMail Collection.DismissMail"),

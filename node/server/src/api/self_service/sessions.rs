@@ -8,6 +8,7 @@ use reckoner_shard::base::time::{MINUTE, Timestamp};
 
 use super::permission::Permission;
 use crate::api::admin::access::check_linkable;
+use crate::api::metering::records::links;
 use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::session_link::SessionLink;
@@ -26,7 +27,7 @@ pub(super) async fn create(
     if minutes > MINUTES_MAX {
         return Err(ApiError::invalid(format!("`minutes` is {minutes}, but the limit is {MINUTES_MAX}")));
     }
-    let known = Permission::ALL.map(Permission::name);
+    let known = Vec::from_iter(Permission::ALL.map(Permission::name).into_iter().chain([links::PERMISSION]));
     if let Some(name) = allow.iter().find(|name| !known.contains(&name.as_str())) {
         return Err(ApiError::invalid(format!(
             "'{name:.40}' is not a valid value for `allow`; use {}",

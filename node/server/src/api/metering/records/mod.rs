@@ -5,6 +5,7 @@ mod bill_rows;
 mod bill_rows_test;
 mod causes;
 mod fields;
+pub(in crate::api) mod links;
 mod meters;
 mod page;
 pub(in crate::api) mod service;

@@ -5,9 +5,11 @@ use std::fmt;
 use std::ops::{ControlFlow, Range};
 
 use reckoner_files::archive::{Cursor, Row, Scan};
+use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::ArchivedRecord;
 use reckoner_sdk::wire::usage::attributes;
 use reckoner_shard::base::money::{SCALE, print_scaled};
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use super::bill_rows::BillRows;
@@ -101,7 +103,7 @@ impl Page {
                 let is_done = self.totals.is_none() && self.has_more;
                 if result.is_err() || is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             };
-            let flow = scan.visit(visit).map_err(ApiError::of_client)?;
+            let flow = scan.visit(visit).map_err(read_error)?;
             result?;
             if !is_full {
                 return Ok(flow);
@@ -141,4 +143,12 @@ fn record_out(row: &Row<'_>, meters: &Meters) -> ArchivedRecord {
     record.spreads = meters.get(row.meter).is_some_and(|meter| meter.spreads);
     (record.attributes, record.properties) = (attributes(pairs.iter()), row.properties.map(str::to_owned));
     record
+}
+
+/// A damaged file is no fault of the request.
+pub(super) fn read_error(error: Error) -> ApiError {
+    match error {
+        Error::Invalid { message } => Refusal::new(Reason::PreconditionFailed, message).into(),
+        other => ApiError::of_client(other),
+    }
 }

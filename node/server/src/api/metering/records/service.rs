@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use reckoner_files::archive::{Archive, Scan, Selection};
 use reckoner_sdk::proto::rpc::records::Records;
-use reckoner_sdk::proto::{ListRecordsReply, ListRecordsRequest};
+use reckoner_sdk::proto::{ListRecordsReply, ListRecordsRequest, RecordsAvailability, RecordsAvailabilityRequest};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
@@ -21,8 +21,9 @@ use tonic::{Request, Response, Status};
 use super::bill_rows::{BillRows, Cutoff, describe_line};
 use super::causes::{Gaps, causes};
 use super::fields::{Filter, group_names};
+use super::links::{self, Quotas};
 use super::meters::Meters;
-use super::page::{Page, PageToken};
+use super::page::{Page, PageToken, read_error};
 use super::totals::{Sum, Sums, Totals, sentence};
 use crate::api::invoicing::issued::{self, IssuedBillRow};
 use crate::api::metering::counters::with_lines;
@@ -37,11 +38,40 @@ use crate::routing::context::Context;
 
 const ALL_TIMES: Range<Timestamp> = Timestamp(i64::MIN)..Timestamp(i64::MAX);
 
-pub struct RecordsService(pub Arc<Context>);
+pub struct RecordsService {
+    context: Arc<Context>,
+    quotas: Quotas,
+}
+
+impl RecordsService {
+    pub fn new(context: Arc<Context>) -> RecordsService {
+        RecordsService { context, quotas: Quotas::default() }
+    }
+}
 
 impl Records for RecordsService {
     async fn list(&self, request: Request<ListRecordsRequest>) -> Result<Response<ListRecordsReply>, Status> {
-        Ok(Response::new(Box::pin(list(&self.0, request.into_inner())).await?))
+        let (caller, request) = caller::split(request)?;
+        if !links::is_link(&caller) {
+            return Ok(Response::new(Box::pin(list(&self.context, request, None)).await?));
+        }
+        links::check(&self.context, &caller)?;
+        Ok(Response::new(Box::pin(list(&self.context, request, Some(&self.quotas))).await.map_err(links::redact)?))
+    }
+
+    async fn availability(
+        &self,
+        request: Request<RecordsAvailabilityRequest>,
+    ) -> Result<Response<RecordsAvailability>, Status> {
+        let (caller, _) = caller::split(request)?;
+        let obstacle = match links::is_link(&caller) {
+            true => links::check(&self.context, &caller).err(),
+            false => archive::open(&self.context).err(),
+        };
+        let mut reply = RecordsAvailability::default();
+        reply.available = obstacle.is_none();
+        reply.reason = obstacle.map(|error| error.words().1).unwrap_or_default();
+        Ok(Response::new(reply))
     }
 }
 
@@ -52,6 +82,8 @@ struct Query<'a> {
     root: AccountId,
     view: Arc<View>,
     hierarchy: Arc<Hierarchy>,
+    /// The caller is a customer's link.
+    is_link: bool,
 }
 
 /// The bill that a request names.
@@ -60,9 +92,10 @@ struct NamedBill {
     body: Arc<BillBody>,
 }
 
-pub(in crate::api) async fn list(
+async fn list(
     context: &Arc<Context>,
     request: ListRecordsRequest,
+    link_quotas: Option<&Quotas>,
 ) -> Result<ListRecordsReply, ApiError> {
     let (root, filter, by) = (wire::account_in(&request.customer)?, Filter::of(&request)?, group_names(&request)?);
     let token = match request.page_token.as_str() {
@@ -70,13 +103,24 @@ pub(in crate::api) async fn list(
         text => Some(PageToken::parse(text).filter(|_| by.is_empty()).ok_or_else(|| wire::no_token(text))?),
     };
     let view = wire::read_of(context, &root, None).await?.1.view;
-    let query = Query { context, hierarchy: view.hierarchy(&root)?, request, root, view };
+
+    // A call that is redirected to the shard's leader counts only there.
+    let quota = link_quotas.map(|quotas| quotas.take(root.as_str())).transpose()?;
+    let _turn = match &quota {
+        Some(quota) => Some(quota.turn.lock().await),
+        None => None,
+    };
+    let is_link = quota.is_some();
+    let query = Query { context, hierarchy: view.hierarchy(&root)?, request, root, view, is_link };
     let (starts, bill, slot) = (query.starts()?, query.bill().await?, slot_of(query.root.as_str()));
 
     // Later pages end at the first page's time, so their rows are in the files.
     let mut reply = ListRecordsReply::default();
     if token.is_none() {
         reply.warnings = archive::publish_waiting(context, slot).await?;
+    }
+    if is_link && !reply.warnings.is_empty() {
+        reply.warnings = vec![links::INCOMPLETE.to_owned()];
     }
     let archive = archive::open(context)?;
     let cycles = match (&token, &bill) {
@@ -102,10 +146,12 @@ pub(in crate::api) async fn list(
         (selection.cursor, page.as_of) = (token.cursor, token.as_of);
         page.bill.iter_mut().for_each(|rows| rows.resume(token.tie_ends.clone()));
     }
-    let scan = archive.scan(selection).await.map_err(ApiError::of_client)?;
+    let scan = archive.scan(selection).await.map_err(read_error)?;
     let (mut page, scan) = run(context, page, scan).await?;
 
-    (reply.bytes_read, reply.bytes_stored) = (scan.bytes_read(), scan.bytes_stored());
+    if !is_link {
+        (reply.bytes_read, reply.bytes_stored) = (scan.bytes_read(), scan.bytes_stored());
+    }
     reply.cycles = cycles.iter().map(CycleId::to_string).collect();
     reply.next_page_token = page.next_token(&cycles).map(|token| token.to_string()).unwrap_or_default();
     reply.records = std::mem::take(&mut page.records);
@@ -115,7 +161,7 @@ pub(in crate::api) async fn list(
 
 /// Waits for the store here, and decodes on a worker.
 async fn run(context: &Context, mut page: Page, mut scan: Scan) -> Result<(Page, Scan), ApiError> {
-    while scan.fetch().await.map_err(ApiError::of_client)? {
+    while scan.fetch().await.map_err(read_error)? {
         let flow;
         (flow, page, scan) = on_worker(context, move || (page.fill(&mut scan), page, scan)).await?;
         if flow?.is_break() {
@@ -157,7 +203,7 @@ impl Query<'_> {
             let period = self.hierarchy.calendar.instants(*cycle);
             period.from < starts.end && starts.start < period.until
         };
-        Ok(archive.cycles().await.map_err(ApiError::of_client)?.into_iter().filter(overlaps).collect())
+        Ok(archive.cycles().await.map_err(read_error)?.into_iter().filter(overlaps).collect())
     }
 
     /// A mistyped meter would look like usage that was never sent.
@@ -255,7 +301,7 @@ impl Query<'_> {
             reply.summary.push(if is_whole_bill { "the bill charges no usage" } else { "no records match" }.to_owned());
         }
 
-        reply.warnings.extend(causes(&reply.totals, &page.meters, &self.gaps(cycles)));
+        reply.warnings.extend(causes(&reply.totals, &page.meters, &self.gaps(cycles), self.is_link));
         if let Some(bill) = bill.filter(|bill| bill.issued.is_voided) {
             let name = issued::name_of(&bill.issued.envelope);
             reply.warnings.push(format!("bill {name} is voided, so the bill that replaces it has these records too"));

@@ -77,8 +77,7 @@ impl Totals {
         }
         if self.groups.len() > GROUPS_MAX {
             return Err(ApiError::invalid(format!(
-                "the records have more than {GROUPS_MAX} groups; add a filter, group by fewer names, or query the \
-                 archive's files with an engine such as DuckDB"
+                "the records have more than {GROUPS_MAX} groups; add a filter, or group by fewer names"
             )));
         }
         Ok(())

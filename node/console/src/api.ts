@@ -57,7 +57,9 @@ export function requestOf(operation: Operation, fields: Fields = {}, text?: stri
   if (text === undefined && ["POST", "PUT", "PATCH"].includes(verb)) {
     return { verb, url: filled, body: JSON.stringify(Object.fromEntries(rest)) };
   }
-  const query = new URLSearchParams(rest.map(([name, value]) => [name, String(value)]));
+  const query = new URLSearchParams(
+    rest.flatMap(([name, value]) => [value].flat().map((item) => [name, String(item)])),
+  );
   return { verb, url: query.size ? `${filled}?${query}` : filled, body: text };
 }
 
@@ -97,6 +99,14 @@ export async function call<K extends Operation>(
   etag?: string,
 ): Promise<Answer<K>> {
   return (await respond(operation, fields, text, undefined, etag)).json();
+}
+
+/** Like `call`, but a number that JavaScript would round becomes a value that `JSON.stringify` prints as it was sent. */
+export async function callExact<K extends Operation>(operation: K, fields: Fields): Promise<Answer<K>> {
+  const { rawJSON } = JSON as { rawJSON?(digits: string): unknown };
+  return JSON.parse(await (await respond(operation, fields)).text(), (_, value, context?: { source: string }) =>
+    typeof value === "number" && rawJSON && String(value) !== context!.source ? rawJSON(context!.source) : value,
+  );
 }
 
 /** The server-sent events of a call, each as its name and its data. */

@@ -21,6 +21,7 @@ import { Usage } from "./pages/usage";
 import { Work } from "./pages/work";
 import { Receivables } from "./receivables/page";
 import { Revenue } from "./receivables/revenue";
+import { Records } from "./records/page";
 import { SignInPage } from "./sign-in";
 import { Dialog, Field, Opener, Table, Time } from "./ui";
 
@@ -63,7 +64,11 @@ function pageOf([section, first, second]: string[], query: Query) {
     case "customers":
       return first ? <Customer customer={first} query={query} /> : <Customers query={query} />;
     case "usage":
-      return <Usage query={query} />;
+      return first === "records" && query.customer ? (
+        <Records customer={query.customer} query={query} />
+      ) : (
+        <Usage query={query} />
+      );
     case "work":
       return <Work />;
     case "events":

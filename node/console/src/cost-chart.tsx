@@ -4,6 +4,7 @@ import { type Answer, call, download, type Schemas } from "./api";
 import { Chart } from "./chart";
 import { useLoad } from "./hooks";
 import { dayAfter, descending, exact, groups, monthAfter, monthName, number, rounded, sum } from "./numbers";
+import { RecordsButton } from "./records/link";
 import { Action, Card, Field, Loaded, Notice, Options, Table } from "./ui";
 
 type Costs = Answer<"Costs.Query">;
@@ -43,8 +44,14 @@ function CostCard({ customer }: { customer: string }) {
     </Field>
   );
   const save = () => download("Costs.Query", { ...query, format: "csv" }, `costs-${query.cycle}.csv`);
+  const actions = costs.value && (
+    <>
+      <RecordsButton query={{ customer, cycle: query.cycle, meter }}>Records of this cycle</RecordsButton>
+      <Action label="Download CSV" action={save} />
+    </>
+  );
   return (
-    <Card title="Cost and usage" actions={costs.value && <Action label="Download CSV" action={save} />}>
+    <Card title="Cost and usage" actions={actions}>
       <div class="filters">
         {selector(
           "Billing cycle",

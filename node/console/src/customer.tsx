@@ -7,6 +7,7 @@ import { useLoad, useRoute } from "./hooks";
 import { Estimate, IssuedBill } from "./pages/bill";
 import { Sales } from "./pages/sales";
 import { Usage } from "./pages/usage";
+import { Records } from "./records/page";
 import { Overview } from "./self-service/overview";
 import { Loaded, Notice, Page } from "./ui";
 
@@ -36,7 +37,7 @@ function OwnPage() {
     );
   }
   const { customer = "", issuer, name = "", is_seller } = state.value ?? {};
-  const [section, , second] = path;
+  const [section, first, second] = path;
   const bar = (
     <>
       <span class="brand">{issuer}</span>
@@ -56,7 +57,9 @@ function OwnPage() {
     </>
   );
   const page = () =>
-    section === "usage" ? (
+    section === "usage" && first === "records" ? (
+      <Records customer={customer} query={query} />
+    ) : section === "usage" ? (
       <Usage customer={customer} query={query} />
     ) : section === "sales" ? (
       <Page title={name}>

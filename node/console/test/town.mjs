@@ -94,6 +94,7 @@ export async function openNode(settings = {}) {
   const [, url, token] = /(http:\S+)\/#token=(\S+)/.exec(run("console", "--endpoint", address));
 
   const town = connect({ url, token, folder }, node);
+  town.runWithSecret = (...words) => run(...words, "--endpoint", address);
   const closeNode = town.close;
   town.close = async () => (await closeNode(), sandbox.kill(), rmSync(folder, { recursive: true }));
   return town;

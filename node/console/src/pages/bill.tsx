@@ -18,6 +18,7 @@ import {
   rounded,
   sum,
 } from "../numbers";
+import { useRecordsLink } from "../records/link";
 import {
   Action,
   Badge,
@@ -427,6 +428,14 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
       from: `${cycle}-01`,
       to: `${monthAfter(cycle, 1)}-01`,
     });
+  // An estimate has no number, so its line leads to the records of its meter and account.
+  const recordsLink = useRecordsLink();
+  const records = ({ meter, account }: Schemas["UsageBehind"]) =>
+    !bill.detail.refund &&
+    line.kind !== "fee" &&
+    recordsLink(
+      bill.number ? { customer, bill: bill.number, line: String(line.id) } : { customer, cycle, meter, account },
+    );
   return (
     <Loaded state={state}>
       {({ why, entries, counters }) => (
@@ -455,6 +464,12 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
                 <div>
                   <p>
                     <strong>counter {own.meter}</strong> · <a href={usage(own)}>usage by day</a>
+                    {records(own) && (
+                      <>
+                        {" "}
+                        · <a href={records(own) as string}>records</a>
+                      </>
+                    )}
                   </p>
                   <Code text={`account: ${own.account}\nquantity: ${own.quantity}\nrecords: ${own.records}`} />
                 </div>

@@ -349,6 +349,9 @@ function Links({ customer }: { customer: string }) {
             </label>
           ))}
         </fieldset>
+        <label>
+          <input type="checkbox" name="records" /> Show the usage archive's records, with all their properties
+        </label>
       </Form>
       <hr />
       <Form submit="Revoke all links" tone="danger" action={revoke} />

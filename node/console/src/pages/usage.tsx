@@ -5,6 +5,7 @@ import { Chart } from "../chart";
 import { CostChart } from "../cost-chart";
 import { filter, type Query, useLoad } from "../hooks";
 import { descending, groups, monthAfter, number, sum, thisMonth } from "../numbers";
+import { RecordsButton } from "../records/link";
 import { Bar, Card, Copy, Input, Loaded, Notice, Opener, Page, Select, sentence, Table } from "../ui";
 
 const SPLITS = ["account", "payer", "group", "operation", "region"] as const;
@@ -32,6 +33,14 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
     group_by: query.split === "none" ? "" : (query.split ?? "account"),
     account: query.account,
     region: query.region,
+  };
+  const recordsQuery = {
+    customer,
+    meter,
+    from,
+    to,
+    account: query.account,
+    where: query.region && `region=${query.region}`,
   };
   const request = requestOf("Bills.QueryUsage", fields);
   const python = Object.entries(fields)
@@ -66,7 +75,10 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
       )}
       {/* A link to one meter, such as that of a bill's line, leads straight to its quantities. */}
       {customer && !isAboutMeter && <CostChart customer={customer} />}
-      <Card title="Usage of one meter">
+      <Card
+        title="Usage of one meter"
+        actions={meter && <RecordsButton query={recordsQuery}>Records of this meter</RecordsButton>}
+      >
         <div class="filters">
           <Select
             label="Meter"

@@ -414,9 +414,9 @@ export interface CloseLeft {
 export interface CloseProgress {
   /** The number of customers in the billing run. */
   customers: Int64;
-  /** The number of customers whose bills have been issued. */
+  /** The number of customers whose cycle is closed, including those in shadow and those without charges. */
   issued: Int64;
-  /** The number of bills issued. */
+  /** The number of bills issued. Shadow bills are not included. */
   bills: Int64;
   /** The customers that were not closed, with the reasons. At most 100 are listed. */
   left: Array<CloseLeft>;
@@ -426,6 +426,8 @@ export interface CloseProgress {
   customers_per_second: Int64;
   /** The estimated number of seconds remaining at that rate. Absent until the first customer is closed. */
   seconds_left?: Int64;
+  /** The number of shadow bills, which charge nobody. */
+  shadow_bills: Int64;
 }
 
 /** A period during which a subscription's plan, seats and status do not change. */
@@ -844,6 +846,132 @@ export interface QueryCostsReply {
   meters_without_days: Array<string>;
   /** The dimensions in which this customer's usage has a value, for use in `group_by`. */
   dimensions: Array<string>;
+}
+
+/** One addition of a usage record to a counter. A record that is spread over time has several. */
+export interface ArchivedRecord {
+  /** The record's ID. Empty if it has a sequence number. */
+  id: string;
+  /** The ID of the account. */
+  account: string;
+  /** The service. */
+  service: string;
+  /** The usage type. */
+  usage_type: string;
+  /** The operation. */
+  operation: string;
+  /** The region. */
+  region: string;
+  /**
+   * Decimal quantity as it was sent. Empty if it has more than 26 digits before the point, as the hashed value of
+   * a `unique` meter has.
+   */
+  quantity: Decimal;
+  /** When the usage started, to the microsecond. */
+  start: Instant;
+  /** When the usage ended. */
+  end?: Instant;
+  /** The attributes that the meter declares, sorted by name. */
+  attributes: Array<Attribute>;
+  /** Decimal amount. Empty if the record has none. */
+  amount: Decimal;
+  /** The ID of the record that this one corrects. Empty if it corrects none. */
+  corrects: string;
+  /** The ID of the customer. */
+  customer: string;
+  /** The producer that sent the record. */
+  producer: string;
+  /** The producer's sequence number for the record. */
+  sequence?: Int64;
+  /** The ID of the meter. */
+  meter: string;
+  /** When the record was counted. */
+  received: Instant;
+  /** Whether it was counted after its cycle's cutoff. */
+  late: boolean;
+  /** Numbers the rows of the customer's slot in the order in which they were counted. */
+  position: Int64;
+  /** Decimal quantity that was added to the counter. */
+  counted: Decimal;
+  /** Whether `quantity` is a restated total, of which only the difference was counted. */
+  restated: boolean;
+  /** The record's properties as a JSON object. Absent if it has none. */
+  properties?: unknown;
+  /** The billing cycle that it was counted in. */
+  cycle: string;
+  /** The meter's aggregation, such as `sum` or `count`. */
+  aggregation: string;
+  /** Whether the meter spreads a record over its duration. */
+  spreads: boolean;
+}
+
+/** The records of one meter that have the same values for the names in `by`. */
+export interface RecordGroup {
+  /** A value for each name in `by`. It is empty for records without one. */
+  values: Array<string>;
+  /** The ID of the meter. */
+  meter: string;
+  /** The number of records. */
+  records: Int64;
+  /** Decimal sum of their `counted`. Empty unless the meter's aggregation is `sum` or `count`. */
+  counted: Decimal;
+}
+
+/** The matching records of one meter. */
+export interface RecordTotal {
+  /** The ID of the meter. */
+  meter: string;
+  /** The meter's aggregation. */
+  aggregation: string;
+  /** The number of records. */
+  records: Int64;
+  /** Decimal sum of their `counted`. Empty unless the aggregation is `sum` or `count`. */
+  counted: Decimal;
+  /** The number of records on the bill or in the counters. Absent if it was not compared. */
+  expected_records?: Int64;
+  /** Decimal quantity on the bill or in the counters. Absent if it was not compared. */
+  expected_counted?: Decimal;
+  /** Whether the number or the sum differs from the expected one. */
+  differs: boolean;
+}
+
+/** A page of records, or their groups. */
+export interface ListRecordsReply {
+  /** The billing cycles that were searched, oldest first. */
+  cycles: Array<string>;
+  /** The records, in order of `position`. */
+  records: Array<ArchivedRecord>;
+  /** The token for the next page. Empty on the last page. Later pages omit records that arrived after the first. */
+  next_page_token: string;
+  /** The names that `groups` are grouped by. */
+  by: Array<string>;
+  /** The groups, sorted by their values. Records of different meters are never in one group. */
+  groups: Array<RecordGroup>;
+  /** The totals of all pages, for each meter. Set only on the first page. */
+  totals: Array<RecordTotal>;
+  /**
+   * What the totals were compared with: `bill`, `counters`, or empty. Records are compared only if no filter
+   * except `cycle`, `bill`, `line`, `meter` and `account` is set.
+   */
+  compared_with: string;
+  /** Whether any of `totals` differs from the bill or the counters. */
+  differs: boolean;
+  /** The totals and the result of the comparison, as one sentence for each meter. */
+  summary: Array<string>;
+  /** The likely causes of a difference, and reasons why records may be missing. */
+  warnings: Array<string>;
+  /** The number of bytes that this call read from the archive. 0 for a customer's link. */
+  bytes_read: Int64;
+  /** The size of the archive's files for `cycles`, in bytes. 0 for a customer's link. */
+  bytes_stored: Int64;
+}
+
+/** Whether the caller can list records. */
+export interface RecordsAvailability {
+  /** True if the cluster has a usage archive and, for a customer's link, the link allows `records`. */
+  available: boolean;
+  /** Why records are not available, and what to do about it. */
+  reason: string;
 }
 
 /** A page of invoices. */
@@ -1835,7 +1963,7 @@ export interface Token {
   created_by: string;
   /** The time at which the token expires. Absent if the token never expires. */
   expires_at?: Instant;
-  /** The self-service changes that a customer's short-lived link allows. Empty for every other token. */
+  /** The `allow` of a customer's short-lived link. Empty for every other token. */
   allow: Array<string>;
 }
 
@@ -3665,6 +3793,73 @@ export class Api {
   }
 
   /**
+   * Lists or groups a customer's counted records, including every record that was acknowledged before the call.
+   * The first page also has their totals, which are compared with the bill or with the counters where that is
+   * possible. A customer's link needs `records` in its `allow`. Roles: reader, billing, auditor, customer.
+   */
+  async recordsList(customer: string | number, options: {
+    /**
+     * The billing cycle, such as `2024-09`. Defaults to the cycle of `bill`, to the cycles between `from` and `to`,
+     * to all cycles if `id` is set, and otherwise to the cycles that are not closed.
+     */
+    cycle?: string;
+    /** Includes only records with this ID or sequence number. */
+    id?: string;
+    /** Includes only this meter. */
+    meter?: string;
+    /** Includes only this account. */
+    account?: string;
+    /** Includes only this producer. */
+    producer?: string;
+    /**
+     * Includes only records that start at or after this RFC 3339 timestamp. A date means midnight in the customer's
+     * time zone.
+     */
+    from?: string;
+    /** Includes only records that start before this timestamp or date. */
+    to?: string;
+    /**
+     * Conditions of the form `NAME=VALUE`. `NAME` is a column, an attribute or a property, and `a.b` is a nested
+     * property. The prefix `properties.` or `attributes.` selects one of those. Several values for one name are
+     * alternatives. An empty value matches records without a value.
+     */
+    where?: Array<string>;
+    /** Includes only the records behind this bill, given by its ID or invoice number. */
+    bill?: string;
+    /** Includes only the records behind this line of `bill`. Lines are numbered from 1. */
+    line?: number;
+    /**
+     * Up to 8 names to group by, as in `where`. You can separate several names with commas. The response then has
+     * up to 10,000 `groups` and no `records`.
+     */
+    by?: Array<string>;
+    /** The maximum number of records to return. Defaults to 1,000, and is at most 10,000. */
+    page_size?: number;
+    /** The `next_page_token` of the previous response. Repeat all other parameters. */
+    page_token?: string;
+    /**
+     * Omits the totals and their comparison, which need a scan of all matching records. Ignored with `bill` or
+     * `by`.
+     */
+    skip_totals?: boolean;
+  } = {}): Promise<ListRecordsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/records`, query: options });
+  }
+
+  /** Iterates over the `records` of all pages of `recordsList`. */
+  iterRecordsList(customer: string | number, options: Omit<NonNullable<Parameters<Api["recordsList"]>[1]>, "page_token"> = {}): AsyncGenerator<ListRecordsReply["records"][number]> {
+    return paginate((page_token) => this.recordsList(customer, { ...options, page_token }), (page) => page.records);
+  }
+
+  /**
+   * Returns whether the caller can list records. The call does not read the archive. Roles: reader, billing,
+   * auditor, customer.
+   */
+  async recordsAvailability(): Promise<RecordsAvailability> {
+    return this.#call({ verb: "GET", path: path`/v1/records/availability` });
+  }
+
+  /**
    * Lists a customer's invoices and credit notes with their payment status, the most recently issued first.
    * Roles: reader, billing, auditor, customer.
    */
@@ -5183,8 +5378,9 @@ export class Api {
    */
   async selfServiceCreateSession(customer: string | number, options: {
     /**
-     * The changes that the link allows: `credits`, `plans`, `cancel`, `offers` and `address`. Every link can also
-     * read bills and usage, pay open bills and replace the card.
+     * The changes that the link allows: `credits`, `plans`, `cancel`, `offers` and `address`. With `records`, it
+     * also shows the customer's records in the usage archive, with all their properties. Every link can read bills
+     * and usage, pay open bills and replace the card.
      */
     allow?: Array<string>;
     /** The number of minutes until the link expires, up to 1,440. Defaults to 60. */

@@ -281,6 +281,7 @@ class CloseProgress:
     done: bool
     customers_per_second: int
     seconds_left: int | None = None
+    shadow_bills: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -559,6 +560,86 @@ class QueryCostsReply:
     rows: list[CostRow]
     meters_without_days: list[str]
     dimensions: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ArchivedRecord:
+    """One addition of a usage record to a counter. A record that is spread over time has several."""
+
+    id: str
+    account: str
+    service: str
+    usage_type: str
+    operation: str
+    region: str
+    quantity: Decimal
+    start: datetime
+    end: datetime | None = None
+    attributes: list[Attribute]
+    amount: Decimal
+    corrects: str
+    customer: str
+    producer: str
+    sequence: int | None = None
+    meter: str
+    received: datetime
+    late: bool
+    position: int
+    counted: Decimal
+    restated: bool
+    properties: Any | None = None
+    cycle: str
+    aggregation: str
+    spreads: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordGroup:
+    """The records of one meter that have the same values for the names in `by`."""
+
+    values: list[str]
+    meter: str
+    records: int
+    counted: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordTotal:
+    """The matching records of one meter."""
+
+    meter: str
+    aggregation: str
+    records: int
+    counted: Decimal
+    expected_records: int | None = None
+    expected_counted: Decimal | None = None
+    differs: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListRecordsReply:
+    """A page of records, or their groups."""
+
+    cycles: list[str]
+    records: list[ArchivedRecord]
+    next_page_token: str
+    by: list[str]
+    groups: list[RecordGroup]
+    totals: list[RecordTotal]
+    compared_with: str
+    differs: bool
+    summary: list[str]
+    warnings: list[str]
+    bytes_read: int
+    bytes_stored: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordsAvailability:
+    """Whether the caller can list records."""
+
+    available: bool
+    reason: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2310,6 +2391,21 @@ class Api:
         up exactly to the usage lines of the cycle's issued bills and its estimate. Fees, credits, prepayments, taxes
         and credit notes are not included. Roles: reader, billing, auditor, customer."""
         return decode(QueryCostsReply, self._call("GET", "/v1/customers/{customer}/costs", {"customer": customer}, {"cycle": cycle, "window": window, "group_by": group_by, "meter": meter}))
+
+    def records_list(self, customer: str | int, *, cycle: str | None = None, id: str | None = None, meter: str | None = None, account: str | None = None, producer: str | None = None, from_: str | None = None, to: str | None = None, where: list[str] | None = None, bill: str | None = None, line: int | None = None, by: list[str] | None = None, page_size: int | None = None, page_token: str | None = None, skip_totals: bool | None = None) -> ListRecordsReply:
+        """Lists or groups a customer's counted records, including every record that was acknowledged before the call.
+        The first page also has their totals, which are compared with the bill or with the counters where that is
+        possible. A customer's link needs `records` in its `allow`. Roles: reader, billing, auditor, customer."""
+        return decode(ListRecordsReply, self._call("GET", "/v1/customers/{customer}/records", {"customer": customer}, {"cycle": cycle, "id": id, "meter": meter, "account": account, "producer": producer, "from": from_, "to": to, "where": where, "bill": bill, "line": line, "by": by, "page_size": page_size, "page_token": page_token, "skip_totals": skip_totals}))
+
+    def iter_records_list(self, customer: str | int, *, cycle: str | None = None, id: str | None = None, meter: str | None = None, account: str | None = None, producer: str | None = None, from_: str | None = None, to: str | None = None, where: list[str] | None = None, bill: str | None = None, line: int | None = None, by: list[str] | None = None, page_size: int | None = None, skip_totals: bool | None = None) -> Iterator[ArchivedRecord]:
+        """Iterates over the `records` of all pages of `records_list`."""
+        return paginate(lambda token: self.records_list(customer, cycle=cycle, id=id, meter=meter, account=account, producer=producer, from_=from_, to=to, where=where, bill=bill, line=line, by=by, page_size=page_size, skip_totals=skip_totals, page_token=token), "records")
+
+    def records_availability(self) -> RecordsAvailability:
+        """Returns whether the caller can list records. The call does not read the archive. Roles: reader, billing,
+        auditor, customer."""
+        return decode(RecordsAvailability, self._call("GET", "/v1/records/availability", {}, {}))
 
     def invoices_list(self, customer: str | int, *, payer: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListInvoicesReply:
         """Lists a customer's invoices and credit notes with their payment status, the most recently issued first.

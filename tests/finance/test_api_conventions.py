@@ -37,6 +37,7 @@ class Conventions(ClockTest):
         self.assertEqual(self.send("GET /v1/plans?catalogue=other")[1]["reason"], "UNKNOWN_CATALOGUE")
 
     def test_every_list_has_the_same_pages(self):
+        self.node.run("archive set archive")
         self.request("POST /v1/customers", {"customer": "bob", "plan": "pro"})
         self.request(f"PUT {ADA}/payers/ada/instruments/visa", {"kind": "card", "token": "tok_visa"})
         self.request(f"POST {ADA}/subscriptions/main", {"action": "change", "plan": "pro"})

@@ -134,7 +134,8 @@ mod tests {
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());
             let rule = call.rule.as_ref().unwrap_or_else(|| panic!("{name} needs the option (access)"));
-            let is_grpc_only = grpc_only.split(' ').any(|own| own == call.method.name());
+            let is_grpc_only =
+                name.starts_with("UsageArchive.") || grpc_only.split(' ').any(|own| own == call.method.name());
             assert_eq!(call.routes.is_empty(), is_grpc_only, "{name} needs the option (http)");
             assert!(rule.reach() != Reach::NamedCustomer || input.get_field_by_name("customer").is_some(), "{name}");
             for route in &call.routes {

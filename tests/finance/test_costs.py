@@ -62,7 +62,7 @@ class Costs(TokenShopTest):
         with_late = self.rows("window=day&group_by=attribute:key")
         self.assertEqual(sum(Decimal(row[-1]) for row in with_late), Decimal("85.50"))
         [correction] = self.issue()
-        self.shop.run(f"bills void --customer acme --bill {correction['number']} --reason test")
+        self.shop.run(f"bills void --customer acme --bill {correction['number']} --reason test --confirm")
         self.check_against_bills()
         self.shop.run("bills refund --customer acme --bill acme-0001 --amount 1 --reason goodwill")
         self.assertEqual(self.rows("window=day&group_by=attribute:key"), with_late)

@@ -172,8 +172,12 @@ impl Filter {
     }
 
     pub fn allows(&self, row: &Row<'_>) -> bool {
-        let has_id = || {
-            row.id.map_or_else(|| row.sequence.is_some_and(|number| self.id.parse() == Ok(number)), |id| id == self.id)
+        let has_id = || match row.id {
+            // An event that feeds several meters has the id `ID/METER` on each.
+            Some(id) => id
+                .strip_prefix(&self.id)
+                .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('/') == Some(row.meter)),
+            None => row.sequence.is_some_and(|number| self.id.parse() == Ok(number)),
         };
         let holds = |(name, operands): (&String, &Vec<Operand>)| {
             let value = value_of(row, name);

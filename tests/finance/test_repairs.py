@@ -22,6 +22,7 @@ METERS: dict[str, Document] = {
 NEW_METERS: dict[str, Document] = {
     "images": {"attributes": ["model", "size"], "scale": 0},
     "copy": {},
+    "rounded": {"each_record": {"minimum": "30"}},
     "prompts": {"aggregation": "count"},
     "people": {"aggregation": "unique", "of": "quantity"},
 }
@@ -176,8 +177,40 @@ class Retract(ArchiveTest):
             self.usage(f"retract {TENTH} --producer usage-push --apply")
             self.push(*(record(f"true-{number}", 100, "09-10") for number in range(5)))
             self.assertEqual(self.estimate("2026-09"), 5)  # 5 × 100 × 0.01
-        self.usage(f"retract {TENTH} --include-newer --apply")
+        self.usage(f"retract {TENTH} --producer usage-push --include-newer --apply")
         self.assertEqual(self.estimate("2026-09"), 0)
+
+    def test_a_repeated_repair_keeps_the_true_records_of_customers_without_bad_ones(self):
+        for flags in (TENTH, "--cycle 2026-09 --where build=41"):
+            name, build = str(len(flags)), {"build": 41, "note": "x" * 4070}
+            self.push(record(f"bad{name}", 10, "09-10" if flags == TENTH else "09-12", properties=build))
+            for _ in range(2):
+                self.usage(f"retract {flags} --apply")
+                day, build = ("09-10", {}) if flags == TENTH else ("09-12", {"build": 41})
+                self.push(*(record(name, 5, day, account=account, properties=build) for account in ("lumen", "mia")))
+        self.assertEqual(self.counted("tokens"), ["10", "-10", "5"] * 2)
+        self.assertEqual(self.counted("tokens", name="mia"), ["5", "5"])
+
+    def test_another_retraction_does_not_hide_newer_records(self):
+        self.push(SEPTEMBER[1])
+        self.usage("retract --id b --apply")
+        self.push(record("bad", 99, "09-10"))
+        self.usage(f"retract {TENTH} --apply")
+        self.assertEqual(self.estimate("2026-09"), 0)
+
+    def test_an_event_of_several_meters_is_retracted_by_its_id(self):
+        self.push(record("r/tokens", 5), record("r/calls", 30, meter="calls"), record("r/other", 7), record("r2", 1))
+        self.assertEqual(self.usage("retract --id r --apply")["records"], 2)
+        self.assertEqual(self.estimate("2026-09"), Decimal("0.08"))
+
+    def test_a_gap_in_the_archive_is_named(self):
+        self.push(*SEPTEMBER)
+        self.shop.run("archive stop")
+        self.push(record("less", -4, corrects="b"))
+        self.shop.run("archive set archive")
+        for flags in ("--id b", "--from 2026-09-25 --to 2026-09-26"):
+            [warning] = self.usage(f"retract {flags}", 2)["warnings"]
+            self.assertIn("lacks records of tokens for customer 'lumen' in 2026-09", warning)
 
     def test_concurrent_and_overlapping_runs_count_once(self):
         self.push(*(record(f"r{number}", 1, f"09-{10 + number % 2}") for number in range(1200)), record("kept", 300))
@@ -268,6 +301,19 @@ class Backfill(ArchiveTest):
         self.assertEqual(self.counted("copy", "2026-10"), ["10", "10", "10", "-4"])
         # 26 tokens × 0.01 + 26 copies + 3 images × 0.04 + 3 prompts + 2 people
         self.assertEqual(self.estimate("2026-10"), Decimal("31.38"))
+
+    def test_a_corrected_record_is_not_counted_in_parts(self):
+        self.push(*(record(name, 20, "10-01", properties={"images": 3}) for name in ("kept", "less", "gone")))
+        self.push(record("l", -1, "10-01", corrects="less"), record("g", -20, "10-01", corrects="gone"))
+        self.add_meters()
+        self.assertEqual(self.usage(f"{IMAGES} --apply")["skipped"], {"cancelled": 2, "correction": 1})
+        self.assertEqual(self.counted("images", "2026-10"), ["3", "3"])
+        [problem] = self.usage("backfill --meter rounded --from-meter tokens --quantity quantity --apply", 1)[
+            "problems"
+        ]
+        self.assertIn("'less'", problem)
+        self.assertEqual(self.counted("rounded", "2026-10"), ["30"])
+        self.usage("backfill --meter copy --from-meter tokens --quantity imgaes --id kept", 1)
 
     def test_a_closed_cycle_goes_only_to_a_file(self):
         self.push(record("old", 1, attributes={"model": "o1"}, properties={"images": 7}))

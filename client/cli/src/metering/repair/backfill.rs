@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use reckoner_intake::cloud_events::Data;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Attribute, Hierarchy, UsageRowV2};
@@ -17,9 +18,9 @@ use reckoner_shard::pricing::document::Aggregation;
 use reckoner_shard::pricing::selector::Pattern;
 use serde_json::value::RawValue;
 
-use super::history::{History, describe};
-use super::plan::{self, Effect, Plan, Planner, Skip, parsed};
-use super::selection::{Selection, catalogue, has_gap, is_closed, scan_meter};
+use super::history::{History, describe, parsed};
+use super::plan::{self, Effect, Plan, Planner, Skip};
+use super::selection::{Selection, catalogue, gap, is_closed, scan_meter};
 use super::sending::{Repair, record_like};
 use super::simulation_file;
 use crate::output::Out;
@@ -121,9 +122,11 @@ impl Planner for BackfillArguments {
             counted = NewMeterUsage::load(client, customer, &self.meter).await?;
         }
 
+        let corrected = history.corrected_quantities()?;
         for row in rows {
             let (cycle, origin) = (parsed(row, &row.cycle)?, history.origin(row.position));
             let is_sent = counted.sent_from.get(&origin.account).is_some_and(|first| *first <= origin.start_ns);
+            let corrected = corrected.get(&origin.position).filter(|_| !counted.backfilled.contains(&origin.position));
             let skip = match obstacles[&cycle] {
                 _ if [row, origin].iter().any(|row| history.retractions.contains_key(&row.position)) => {
                     Some(Skip::Retracted)
@@ -131,6 +134,7 @@ impl Planner for BackfillArguments {
                 _ if counted.backfilled.contains(&row.position) => Some(Skip::Backfilled),
                 Some(obstacle) => Some(obstacle),
                 None if is_sent && !counted.backfilled.contains(&origin.position) => Some(Skip::AlreadySent),
+                None if corrected == Some(&Quantity::ZERO) => Some(Skip::Cancelled),
                 None if row.corrects.is_empty() => None,
                 // A correction of usage that the new meter never gets would subtract from other usage.
                 None => {
@@ -141,6 +145,10 @@ impl Planner for BackfillArguments {
                     (!has_origin || !self.takes_corrections(row, meter)).then_some(Skip::Correction)
                 }
             };
+            if skip.is_none() && corrected.is_some() && self.copies_quantity() && meter.each_record.is_some() {
+                plan.fail(row, "it has corrections, which `each_record` would round apart; send its true quantity");
+                continue;
+            }
             match skip.map_or_else(|| self.record(row, origin, (&newest, meter)), |why| Ok(Err(why))) {
                 Ok(Ok((record, quantity))) => plan.add(record, Effect { cycle, meter: self.meter.clone(), quantity }),
                 Ok(Err(why)) => plan.skip(why),
@@ -182,12 +190,6 @@ impl BackfillArguments {
         cycle: CycleId,
         plan: &mut Plan,
     ) -> Result<Option<Skip>, Error> {
-        let gap = |meter: &str| {
-            format!(
-                "the archive lacks records that meter {meter} counted for customer '{}' in {cycle}",
-                customer.customer
-            )
-        };
         if self.out.is_none() {
             if is_closed(customer, cycle) {
                 return Ok(Some(Skip::ClosedCycle));
@@ -195,24 +197,28 @@ impl BackfillArguments {
             if catalogue(client, customer, Some(cycle)).await?.meter_by_id(&self.meter).is_none() {
                 return Ok(Some(Skip::BeforeMeter));
             }
-            if self.selection.to.is_none() && has_gap(client, customer, &self.meter, cycle).await? {
+            if self.selection.to.is_none()
+                && let Some(gap) = gap(client, (customer, &self.meter), &cycle.to_string()).await?
+            {
                 return Err(Error::invalid(format!(
-                    "{}, so a backfill could count them twice; set --to to the time of that meter's first record",
-                    gap(&self.meter)
+                    "{gap}, so a backfill could count them twice; set --to to the time of that meter's first record"
                 )));
             }
         }
-        if has_gap(client, customer, &self.from_meter, cycle).await? {
-            plan.warn(format!("{}, so those are not backfilled", gap(&self.from_meter)));
+        if let Some(gap) = gap(client, (customer, &self.from_meter), &cycle.to_string()).await? {
+            plan.warn(format!("{gap}, so those are not backfilled"));
         }
         Ok(None)
     }
 
     /// A correction says how its own meter's quantity changes, and nothing about a property.
     fn takes_corrections(&self, row: &ArchivedRecord, meter: &Meter) -> bool {
-        let is_same_quantity = self.quantity.as_deref().is_none_or(|name| name == QUANTITY);
         let is_alike = meter.aggregation.rules().name == row.aggregation && meter.aggregation.rules().is_additive;
-        is_same_quantity && is_alike && !meter.keeps_records
+        self.copies_quantity() && is_alike && !meter.keeps_records && meter.each_record.is_none()
+    }
+
+    fn copies_quantity(&self) -> bool {
+        self.quantity.as_deref().is_none_or(|name| name == QUANTITY)
     }
 
     /// The record for a row and what it adds, the reason why there is none, or what is wrong with the row.
@@ -331,7 +337,11 @@ fn property(row: &ArchivedRecord, path: &str) -> Result<Option<String>, String> 
 fn member<'a>(json: &'a str, path: &str) -> Option<&'a RawValue> {
     let members: BTreeMap<String, &RawValue> = match serde_json::from_str::<Vec<&RawValue>>(json) {
         Ok(items) => items.into_iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect(),
-        Err(_) => serde_json::from_str(json).ok()?,
+        Err(_) => {
+            // The first of two members with one name counts, as in `--where`.
+            let Data(members) = serde_json::from_str(json).ok()?;
+            members.into_iter().rev().map(|(name, value)| (name.0.into_owned(), value)).collect()
+        }
     };
     let nested = |(dot, _): (usize, &str)| member(members.get(&path[..dot])?.get(), &path[dot + 1..]);
     members.get(path).copied().or_else(|| path.match_indices('.').find_map(nested))

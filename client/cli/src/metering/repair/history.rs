@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy};
+use reckoner_shard::base::money::Quantity;
 
 use super::selection::{keep, scan_meter};
 use super::sending::Repair;
@@ -90,6 +91,20 @@ impl History {
         )))
     }
 
+    /// For each record with corrections that are not retracted, what it counts together with them.
+    pub fn corrected_quantities(&self) -> Result<HashMap<u64, Quantity>, Error> {
+        let mut quantities = HashMap::new();
+        for position in self.originals.keys().filter(|position| !self.retractions.contains_key(position)) {
+            let (correction, origin) = (&self.rows[position], self.origin(*position));
+            if origin.corrects.is_empty() {
+                let quantity: &mut Quantity =
+                    quantities.entry(origin.position).or_insert(parsed(origin, &origin.counted)?);
+                quantity.0 = quantity.0.saturating_add(parsed::<Quantity>(correction, &correction.counted)?.0);
+            }
+        }
+        Ok(quantities)
+    }
+
     /// The first record in a row's chain of corrections.
     pub fn origin(&self, position: u64) -> &ArchivedRecord {
         let chain = std::iter::successors(Some(position), |row| self.originals.get(row)?.first().copied());
@@ -119,6 +134,12 @@ pub(super) fn name_of(row: &ArchivedRecord) -> String {
 
 pub(super) fn describe(row: &ArchivedRecord) -> String {
     printable(&format!("record '{}' of customer '{}' from producer '{}'", name_of(row), row.customer, row.producer))
+}
+
+/// Parses a field of a row.
+pub(super) fn parsed<T: std::str::FromStr>(row: &ArchivedRecord, text: &str) -> Result<T, Error> {
+    text.parse()
+        .map_err(|_| Error::invalid(format!("{} has '{text}' in the archive, which is not usable", describe(row))))
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ pub(super) enum Skip {
     Retracted,
     Newer,
     Backfilled,
+    Cancelled,
     NoValue,
     Correction,
     AlreadySent,
@@ -37,10 +38,9 @@ impl Skip {
     fn reason(self) -> &'static str {
         match self {
             Skip::Retracted => "already retracted",
-            Skip::Newer => {
-                "arrived after this selection was retracted; add --include-newer unless they are its replacements"
-            }
+            Skip::Newer => "arrived after this command first ran; add --include-newer unless they are the true records",
             Skip::Backfilled => "already backfilled",
+            Skip::Cancelled => "cancelled by corrections",
             Skip::NoValue => "no value for the quantity",
             Skip::Correction => "corrections that do not apply to the new meter",
             Skip::AlreadySent => "not before the first record that the account's sender sent to the new meter",
@@ -96,6 +96,7 @@ impl Plan {
         self.notes.fail(format!("{}: {}", describe(row), printable(why)));
     }
 
+    /// Notes that the archive lacks records, which gives the exit code of a difference.
     pub fn warn(&mut self, warning: String) {
         self.notes.warnings.push(warning);
     }
@@ -164,9 +165,9 @@ impl Report {
         self.notes.warnings.extend(notes.warnings);
     }
 
-    /// Whether rows were selected for nothing, because their cycles are closed or lack the meter.
+    /// Whether rows were selected for nothing, because their cycles are closed or lack the meter, or none has a value.
     fn is_out_of_reach(&self) -> bool {
-        let is_unreachable = |why: &Skip| matches!(why, Skip::ClosedCycle | Skip::BeforeMeter);
+        let is_unreachable = |why: &Skip| matches!(why, Skip::ClosedCycle | Skip::BeforeMeter | Skip::NoValue);
         self.totals.is_empty() && !self.notes.skipped.is_empty() && self.notes.skipped.keys().all(is_unreachable)
     }
 
@@ -207,7 +208,11 @@ impl Report {
                 "reckoner bills issue --customer {customer} --cycle {cycle}, or wait for the next close"
             ));
         }
-        if *failed > 0 || self.is_out_of_reach() { Exit::Failed } else { Exit::Ok }
+        match (*failed > 0 || self.is_out_of_reach(), warnings.is_empty()) {
+            (true, _) => Exit::Failed,
+            (false, false) => Exit::Differences,
+            (false, true) => Exit::Ok,
+        }
     }
 
     fn cells(&self, total: &Total) -> Vec<String> {
@@ -278,10 +283,4 @@ async fn apply(
         }
     }
     Ok(())
-}
-
-/// Parses a field of a row.
-pub(super) fn parsed<T: std::str::FromStr>(row: &ArchivedRecord, text: &str) -> Result<T, Error> {
-    text.parse()
-        .map_err(|_| Error::invalid(format!("{} has '{text}' in the archive, which is not usable", describe(row))))
 }

@@ -1,6 +1,6 @@
 //! `usage retract`: sends the opposite of selected records and of their corrections.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -9,13 +9,17 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRowV2};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
 
-use super::history::{History, describe, name_of};
-use super::plan::{self, Effect, Plan, Planner, Skip, parsed};
-use super::selection::{Selection, catalogue};
+use super::history::{History, describe, name_of, parsed};
+use super::plan::{self, Effect, Plan, Planner, Skip};
+use super::selection::{Selection, catalogue, gap};
 use super::sending::{Repair, record_like};
 use crate::output::Out;
 use crate::{Exit, Globals};
+
+/// The property in which a retraction has the fingerprint of its command's filters.
+const FINGERPRINT: &str = "_retraction";
 
 /// Arguments of `usage retract`.
 #[derive(Args, Clone, Debug)]
@@ -28,7 +32,7 @@ pub struct RetractArguments {
     /// Confirm a selection of all usage of a customer, a meter or a cycle
     #[arg(long)]
     all: bool,
-    /// Also retract the records that arrived after this selection was first retracted. Implied by --id and --where
+    /// Also retract the records that arrived after a command with the same filters first ran
     #[arg(long)]
     include_newer: bool,
     /// Send the retractions. Without this flag, the command only shows them
@@ -59,14 +63,71 @@ pub async fn run(arguments: RetractArguments, globals: &Globals, out: &Out) -> R
         ));
     }
     let client = globals.connect().await?;
-    let customers = arguments.selection.customers(&client, arguments.meter.as_deref().unwrap_or_default()).await?;
-    plan::run(&client, (Repair::Retract, &arguments), customers, arguments.apply, out).await
+    let meter = arguments.meter.as_deref().unwrap_or_default();
+    let customers = arguments.selection.customers(&client, meter).await?;
+    let retraction = Retraction::load(&client, &arguments, &customers).await?;
+    let exit = plan::run(&client, (Repair::Retract, &retraction), customers, arguments.apply, out).await?;
+    if arguments.selection.has_default_cycles() {
+        out.say("closed cycles were not searched; select them with --cycle, --from or --to");
+    }
+    Ok(exit)
 }
 
-impl Planner for RetractArguments {
+/// One run, with what earlier runs of the same command have done. A script that retracts an hour and then sends the
+/// true records must not retract those when it runs again.
+struct Retraction<'a> {
+    arguments: &'a RetractArguments,
+    meter: &'a str,
+    fingerprint: String,
+    /// When the first retraction with this fingerprint was counted, for any customer.
+    first_received_ns: Option<i64>,
+    /// By customer: the cycles that the filters reach, and the position of its first such retraction.
+    customers: HashMap<String, (Vec<String>, Option<u64>)>,
+}
+
+impl<'a> Retraction<'a> {
+    async fn load(client: &Client, arguments: &'a RetractArguments, customers: &[Hierarchy]) -> Result<Self, Error> {
+        let meter = arguments.meter.as_deref().unwrap_or_default();
+        let fingerprint = arguments.selection.fingerprint(meter);
+        let (mut times, mut found) = (BTreeSet::new(), HashMap::new());
+        for customer in customers {
+            let condition = format!("properties.{FINGERPRINT}={fingerprint}");
+            let (cycles, first) = arguments.selection.first_row(client, (customer, meter), condition).await?;
+            times.extend(first.as_ref().map(|row| row.received_ns));
+            found.insert(customer.customer.clone(), (cycles, first.map(|row| row.position)));
+        }
+        Ok(Retraction { arguments, meter, fingerprint, first_received_ns: times.first().copied(), customers: found })
+    }
+
+    /// Whether a row arrived after the first run. Positions are exact, but do not compare across customers.
+    fn is_newer(&self, row: &ArchivedRecord) -> bool {
+        match self.customers[&row.customer] {
+            (_, Some(position)) => row.position > position,
+            (_, None) => self.first_received_ns.is_some_and(|first| row.received_ns >= first),
+        }
+    }
+
+    /// A record that the archive lacks could be selected, or correct one that is.
+    async fn gaps(&self, client: &Client, customer: &Hierarchy, rows: &[ArchivedRecord]) -> Result<Vec<String>, Error> {
+        let places: BTreeSet<(&str, &str)> = match self.arguments.selection.id {
+            Some(_) => rows.iter().map(|row| (&*row.meter, &*row.cycle)).collect(),
+            None => self.customers[&customer.customer].0.iter().map(|cycle| (self.meter, &**cycle)).collect(),
+        };
+        let mut gaps = Vec::new();
+        for (meter, cycle) in places {
+            gaps.extend(gap(client, (customer, meter), cycle).await?);
+        }
+        Ok(gaps)
+    }
+}
+
+impl Planner for Retraction<'_> {
     async fn plan(&self, client: &Client, customer: &Hierarchy) -> Result<Plan, Error> {
-        let selected = self.selection.rows(client, customer, self.meter.as_deref().unwrap_or_default()).await?;
-        let mut plan = Plan::default();
+        let (selected, mut plan) =
+            (self.arguments.selection.rows(client, customer, self.meter).await?, Plan::default());
+        for gap in self.gaps(client, customer, &selected).await? {
+            plan.warn(format!("{gap}; those are not retracted, even if they correct a selected record"));
+        }
         if selected.is_empty() {
             return Ok(plan);
         }
@@ -74,30 +135,30 @@ impl Planner for RetractArguments {
         selected.iter().try_for_each(|row| check_retractable(row, &catalogue))?;
 
         let history = History::load(client, customer, selected).await?;
-        let positions = history.with_corrections()?;
-        let newer_from =
-            first_retraction(&history, &positions).filter(|_| !self.include_newer && !self.names_records());
         // In reverse order, no counter passes through a value below zero.
-        for row in positions.iter().rev().map(|position| &history.rows[position]) {
+        for row in history.with_corrections()?.iter().rev().map(|position| &history.rows[position]) {
             if history.retractions.contains_key(&row.position) {
                 plan.skip(Skip::Retracted);
-            } else if newer_from.is_some_and(|first| row.position > first) {
+            } else if self.is_newer(row) && !self.arguments.include_newer {
                 plan.skip(Skip::Newer);
             } else {
                 let quantity = Some(negated(row, &row.counted)?);
                 let effect = Effect { cycle: parsed(row, &row.cycle)?, meter: row.meter.clone(), quantity };
-                plan.add(opposite(row)?, effect);
+                let mut record = opposite(row)?;
+                record.properties = with_fingerprint(&record.properties, &self.fingerprint);
+                plan.add(record, effect);
             }
         }
         Ok(plan)
     }
 }
 
-/// Where the retractions of these rows begin, if all rows before that are retracted. A script that retracts an hour
-/// and then sends the true records must not retract those when it runs again.
-fn first_retraction(history: &History, positions: &BTreeSet<u64>) -> Option<u64> {
-    let first = *positions.iter().filter_map(|position| history.retractions.get(position)).min()?;
-    positions.range(..first).all(|position| history.retractions.contains_key(position)).then_some(first)
+/// Adds the fingerprint to a JSON object. It replaces properties that leave no room for it.
+fn with_fingerprint(properties: &str, fingerprint: &str) -> String {
+    let member = format!("\"{FINGERPRINT}\":\"{fingerprint}\"");
+    let rest = properties.trim_ascii().strip_prefix('{').filter(|rest| rest.trim_ascii() != "}");
+    let all = rest.map(|rest| format!("{{{member},{rest}")).filter(|all| all.len() <= PROPERTIES_BYTES_MAX);
+    all.unwrap_or_else(|| format!("{{{member}}}"))
 }
 
 fn check_retractable(row: &ArchivedRecord, catalogue: &Catalogue) -> Result<(), Error> {

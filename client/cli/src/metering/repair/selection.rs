@@ -14,6 +14,7 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::pricing::catalogue::Catalogue;
+use serde_json::json;
 
 /// The rows of one customer that a repair holds in memory, at about 2 KB each.
 const ROWS_MAX: usize = 1_000_000;
@@ -139,6 +140,38 @@ impl Selection {
         request
     }
 
+    /// Whether the filters leave out the closed cycles without naming them.
+    pub fn has_default_cycles(&self) -> bool {
+        self.cycle.is_none() && [&self.from, &self.to, &self.id].iter().all(|filter| filter.is_none())
+    }
+
+    /// Identifies the filters, so that a later run can find the records that a run with the same ones has sent.
+    pub fn fingerprint(&self, meter: &str) -> String {
+        let Selection { customer, account, producer, id, cycle, from, to, conditions } = self;
+        let filters = json!([meter, customer, account, producer, id, cycle, from, to, BTreeSet::from_iter(conditions)]);
+        format!("{:.16}", blake3::hash(filters.to_string().as_bytes()).to_hex().as_str())
+    }
+
+    /// The cycles that the filters reach, and the first of their rows that meets `condition` instead of the filters on
+    /// id, producer and properties.
+    pub async fn first_row(
+        &self,
+        client: &Client,
+        (customer, meter): (&Hierarchy, &str),
+        condition: String,
+    ) -> Result<(Vec<String>, Option<ArchivedRecord>), Error> {
+        let mut request = self.request(customer, meter);
+        if self.id.is_some() && self.from.is_none() {
+            request.from = Timestamp::FIRST.to_string();
+        }
+        (request.id, request.producer, request.r#where) = (String::new(), String::new(), vec![condition]);
+        (request.page_size, request.skip_totals) = (1, true);
+        match client.records(request).await {
+            Err(error) if is_unknown_meter(&error) => Ok((Vec::new(), None)),
+            reply => reply.map(|reply| (reply.cycles, reply.records.into_iter().next())),
+        }
+    }
+
     /// The selected rows of a customer. It has none if its catalogue lacks the meter.
     pub async fn rows(&self, client: &Client, customer: &Hierarchy, meter: &str) -> Result<Vec<ArchivedRecord>, Error> {
         let mut rows = Vec::new();
@@ -203,12 +236,18 @@ async fn scan(
     }
 }
 
-/// Whether a meter's counters have usage of a cycle that its rows lack.
-pub(super) async fn has_gap(client: &Client, customer: &Hierarchy, meter: &str, cycle: CycleId) -> Result<bool, Error> {
+/// Describes the usage of a cycle that the counters of a meter, or of any meter, have and its rows lack.
+pub(super) async fn gap(
+    client: &Client,
+    (customer, meter): (&Hierarchy, &str),
+    cycle: &str,
+) -> Result<Option<String>, Error> {
     let mut request = request_for(customer, meter);
-    (request.cycle, request.page_size) = (cycle.to_string(), 1);
-    let totals = client.records(request).await?.totals;
-    Ok(totals.iter().any(|total| total.expected_records.is_some_and(|expected| expected > total.records)))
+    (request.cycle, request.page_size) = (cycle.to_owned(), 1);
+    let mut totals = client.records(request).await?.totals;
+    totals.retain(|total| total.expected_records.is_some_and(|expected| expected > total.records));
+    let (meters, name) = (Vec::from_iter(totals.iter().map(|total| &*total.meter)).join(", "), &customer.customer);
+    Ok((!totals.is_empty()).then(|| format!("the archive lacks records of {meters} for customer '{name}' in {cycle}")))
 }
 
 pub(super) fn is_closed(customer: &Hierarchy, cycle: CycleId) -> bool {

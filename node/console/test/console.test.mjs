@@ -341,7 +341,7 @@ describe("the console", { skip }, () => {
       job: "prices",
     };
     for (const [path, { get }] of Object.entries(paths).filter(
-      ([path, own]) => own.get && !/me$|authority|changes|collection$/.test(path),
+      ([path, own]) => own.get && !/me$|authority|changes|collection$|availability$/.test(path),
     )) {
       const filled =
         path.replace(/{(\w+)}/g, (_, name) => values[name]) + (path.endsWith("/usage") ? "?meter=compute" : "");

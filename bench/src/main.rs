@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::scenario::{
-    authorize, bill_run, closes, collect, events, failover, family, folds, ingest, overload, population_months, read,
-    receivables, records, rejoin, reshard, roofline, rows, self_serve, sellers,
+    authorize, bill_run, closes, collect, events, failover, family, folds, ingest, month_end, overload,
+    population_months, read, receivables, records, rejoin, reshard, roofline, rows, self_serve, sellers,
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
@@ -143,6 +143,8 @@ enum Scenario {
     },
     /// CPU time, memory and disk of months in the life of a customer base: closes, reports and an export
     Months(population_months::Options),
+    /// Time from the automatic close to numbered invoices in the receivables, with a tenth of the accounts in families
+    MonthEnd(month_end::Options),
     /// CPU time, log entries and memory of customers who sign up, change plans and top up over HTTP
     Selfserve(self_serve::Options),
     /// CPU time and latency of authorizations over HTTP, beside single events
@@ -305,6 +307,7 @@ async fn start() -> Result<()> {
             Ok(())
         }
         Scenario::Months(options) => population_months::run(&options).await,
+        Scenario::MonthEnd(options) => month_end::run(&options).await,
         Scenario::Selfserve(options) => self_serve::run(&options).await,
         Scenario::Authorize(options) => authorize::run(&options).await,
         Scenario::Records(options) => records::run(&options).await,

@@ -148,7 +148,7 @@ async fn publish_all(client: &Client, events: u64) -> Result<()> {
     Ok(())
 }
 
-fn cpu_seconds(nodes: &[Process]) -> f64 {
+pub(super) fn cpu_seconds(nodes: &[Process]) -> f64 {
     nodes.iter().filter_map(|node| process::cpu_seconds(node.pid())).sum()
 }
 

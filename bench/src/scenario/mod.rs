@@ -10,6 +10,7 @@ pub mod failover;
 pub mod family;
 pub mod folds;
 pub mod ingest;
+pub mod month_end;
 pub mod overload;
 mod population;
 pub mod population_months;

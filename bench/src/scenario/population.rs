@@ -2,9 +2,15 @@
 
 use std::fmt::Write as _;
 
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
-use reckoner_shard::base::id::AccountId;
+use reckoner_client::batch::batcher::Batcher;
+use reckoner_client::batch::gather::BatchSettings;
+use reckoner_client::batch::records::AnsweredRecords;
+use reckoner_client::client::Client;
+use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 
 pub const FIRST: &str = "2026-01";
@@ -12,7 +18,10 @@ pub const FIRST: &str = "2026-01";
 const SERVICES: [&str; 4] = ["compute", "storage", "requests", "transfer"];
 const REGIONS: [&str; 2] = ["eu", "us"];
 pub const TAX_PERCENT: i128 = 20;
-const TAX: &str = r#"{ id: vat, mechanism: tax, rates: [{ name: VAT, percent: "20" }] }"#;
+pub const TAX: &str = r#"{ id: vat, mechanism: tax, rates: [{ name: VAT, percent: "20" }] }"#;
+
+/// Accounts that one producer sends usage for: its client holds all their series in memory.
+pub const ACCOUNTS_A_PRODUCER: usize = 100_000;
 
 /// Name, monthly fee in cents, and included calls.
 const PLANS: [(&str, i128, i128); 2] = [("basic", 10_000, 600), ("pro", 16_000, 1_500)];
@@ -114,6 +123,32 @@ impl Population {
     pub fn time(self, cycle: CycleId, place: usize) -> Timestamp {
         let day = if self == Population::Saas { place as i64 * 3 + 1 } else { 9 };
         Timestamp(cycle.start().0 + day * DAY + 10 * HOUR)
+    }
+
+    /// Sends usage as a new producer. Each item has the numbers of an account and its customer, and its quantities.
+    pub async fn send_usage(
+        self,
+        client: &Client,
+        producer: &str,
+        cycle: CycleId,
+        usage: impl Iterator<Item = (u32, u32, Vec<i128>)>,
+    ) -> Result<()> {
+        let (producer, anybody) = (ProducerId::new(producer)?, AccountId::new("c0")?);
+        let keys: [SeriesKey; 8] = std::array::from_fn(|place| self.series(anybody.clone(), place));
+        let epoch = client.open_producer(&producer, None, None).await?.epoch;
+        let (settings, sink, mut sent) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {}, 0);
+        let batcher = Batcher::sequenced(client.clone(), producer, epoch, settings, sink).await?;
+        for (account, customer, quantities) in usage {
+            let (account, slot) = (AccountId::new(&format!("c{account}"))?, slot_of(&format!("c{customer}")));
+            for (place, quantity) in quantities.into_iter().enumerate() {
+                let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
+                batcher.push(batcher.define(&key, slot, 0), quantity, self.time(cycle, place)).await?;
+                sent += 1;
+            }
+        }
+        let totals = batcher.flush().await?;
+        ensure!(totals.accepted + totals.late == sent, "not every record is counted: {totals:?}");
+        Ok(())
     }
 
     /// Whether a customer sends usage after the close of a month, which counts from 1.

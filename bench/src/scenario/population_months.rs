@@ -7,9 +7,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::books::reports::Books;
 use reckoner_client::client::Client;
 use reckoner_client::export::by_slot::export_slots;
@@ -25,22 +22,19 @@ use reckoner_client::proto::{
 use reckoner_client::task::Offload;
 use reckoner_node::base::clock::{Clock as _, SystemClock};
 use reckoner_node::local;
-use reckoner_shard::base::id::{AccountId, ProducerId};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::{SLOTS, slot_of};
+use reckoner_shard::placement::SLOTS;
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::bill_run::{Probe, bytes_in, parts};
 use super::closes::close_all;
 use super::ingest::apply;
-use super::population::{FIRST, Population, TAX_PERCENT, quantities};
+use super::population::{ACCOUNTS_A_PRODUCER, FIRST, Population, TAX_PERCENT, quantities};
 use super::sales_tax::{SalesTax, location};
 use crate::nodes::Process;
 use crate::process;
-
-/// Customers that one producer sends usage for: its client holds all their series in memory.
-const CUSTOMERS_A_PRODUCER: usize = 100_000;
 
 /// Bills of the first month that are checked.
 const SAMPLE: u32 = 60;
@@ -197,24 +191,11 @@ impl CustomerBase {
 
     /// Sends a month's usage, or the part of it that comes after the close.
     async fn push(&self, cycle: CycleId, month: u32, is_late: bool) -> Result<()> {
-        let (population, anybody) = (self.population, name(0)?);
-        let keys: [SeriesKey; 8] = std::array::from_fn(|place| population.series(anybody.clone(), place));
-        for some in parts(0..self.customers, CUSTOMERS_A_PRODUCER) {
-            let producer = ProducerId::new(&format!("{cycle} {is_late} {}", some.start))?;
-            let epoch = self.client.open_producer(&producer, None, None).await?.epoch;
-            let (settings, sink, mut sent) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {}, 0);
-            let batcher = Batcher::sequenced(self.client.clone(), producer, epoch, settings, sink).await?;
-            for number in some.filter(|number| !is_late || population.is_late(*number, month)) {
-                let (account, on_time) = (name(number)?, quantities(number, month));
-                for (place, quantity) in (if is_late { &[3][..] } else { &on_time }).iter().enumerate() {
-                    let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
-                    let series = batcher.define(&key, slot_of(account.as_str()), 0);
-                    batcher.push(series, *quantity, population.time(cycle, place)).await?;
-                    sent += 1;
-                }
-            }
-            let totals = batcher.flush().await?;
-            ensure!(totals.accepted + totals.late == sent, "not every record is counted: {totals:?}");
+        let usage = |number: u32| (number, number, if is_late { vec![3] } else { quantities(number, month).to_vec() });
+        for numbers in parts(0..self.customers, ACCOUNTS_A_PRODUCER) {
+            let producer = format!("{cycle} {is_late} {}", numbers.start);
+            let senders = numbers.filter(|number| !is_late || self.population.is_late(*number, month));
+            self.population.send_usage(&self.client, &producer, cycle, senders.map(usage)).await?;
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::machine::{CommittedEntry, Frozen, Halt, Machine, Position, Workers, on_worker};
-use crate::store::log::{CacheHandle, entry_bytes};
+use crate::store::log::entry_bytes;
 use crate::store::pages::{ChunkReader, PageWriter};
 use crate::store::snapshot::{SnapshotStore, SnapshotWriter, StoredSnapshot};
 use crate::types::{GroupId, LogId, Outcome, SnapshotMeta, StoredMembers, Types};
@@ -103,7 +103,6 @@ pub struct Applier {
     shared: Arc<ApplierShared>,
     store: Arc<dyn SnapshotStore>,
     workers: Arc<dyn Workers>,
-    log_cache: CacheHandle,
     applied: Option<LogId>,
     members: StoredMembers,
 }
@@ -115,7 +114,6 @@ impl Applier {
         current: Option<Arc<dyn StoredSnapshot>>,
         store: Arc<dyn SnapshotStore>,
         workers: Arc<dyn Workers>,
-        log_cache: CacheHandle,
     ) -> (Self, Arc<ApplierShared>) {
         let shared = Arc::new(ApplierShared {
             applied_next: watch::Sender::new(0),
@@ -131,7 +129,6 @@ impl Applier {
             shared: shared.clone(),
             store,
             workers,
-            log_cache,
             applied: None,
             members: StoredMembers::default(),
         };
@@ -180,10 +177,6 @@ impl Applier {
             Err(halt) => return Err(self.halt(halt)),
         };
         self.advance(last);
-        // Without another replica, nobody reads an applied entry again.
-        if self.members.membership().nodes().count() == 1 {
-            self.log_cache.release(last.index);
-        }
         for (responder, outcome) in gathered.responders.drain(..).zip(outcomes) {
             if let Some(responder) = responder {
                 responder.send(Outcome(outcome));

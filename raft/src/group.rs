@@ -133,6 +133,11 @@ impl Group {
                 let new = status_of(id, &metrics.borrow_watched(), halted);
                 if let Some(own) = own.upgrade() {
                     own.elections.store(new.term.saturating_sub(first), Ordering::Relaxed);
+                    // An entry is read to apply it and to send it to followers, and then no more.
+                    let applied = new.applied.map(|position| position.index);
+                    if let Some(index) = new.matched.values().copied().fold(applied, Option::min) {
+                        own.log.release(index);
+                    }
                 }
                 status.send_if_modified(|old| {
                     let changed = *old != new;
@@ -280,6 +285,10 @@ impl Group {
     pub fn leads(&self) -> bool {
         let role = role_of(&self.inner.raft.metrics().borrow_watched());
         role == Role::Leader && self.inner.status.borrow().role != Role::Stopped
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.inner.raft.metrics().borrow_watched().current_term
     }
 
     /// Terms that began since the group was opened here: each is an election or a leadership transfer.

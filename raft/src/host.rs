@@ -340,7 +340,7 @@ impl Host {
 
         // Raft starts on the log. A replica with an open pledge does not stand for election.
         let (snapshots, workers) = (config.snapshots.clone(), config.workers.clone());
-        let (applier, shared) = Applier::new(id, machine, current, snapshots, workers, log.cache_handle());
+        let (applier, shared) = Applier::new(id, machine, current, snapshots, workers);
         let mut settings = config.timings.config(format!("group {id}")).map_err(Error::storage)?;
         settings.enable_elect = log.pledged().is_none();
         let network = Network { group: id, caller: self.inner.caller.clone() };

@@ -90,7 +90,7 @@ impl Host {
         // An open group refuses an implausible term. While it is in doubt, it only reports the end of its log.
         let group =
             group.ok_or_else(|| RefusedCall(RefusalCode::NoGroup, format!("group {id} is not open on this node")))?;
-        let (known, asked) = (group.status().term, term_of(&call));
+        let (known, asked) = (group.term(), term_of(&call));
         if asked.is_some_and(|asked| asked > known.saturating_add(TERMS_AHEAD_MAX)) {
             let message = format!(
                 "the request has Raft term {}, which is too far ahead of the current term {known} of group {id}",

@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
@@ -109,24 +109,14 @@ struct Inner {
     damage: OnceLock<String>,
 }
 
-/// Lets the applier shrink a log's cache, without keeping the log open.
-pub(crate) struct CacheHandle(Weak<Inner>);
-
-impl CacheHandle {
+impl GroupLog {
     /// Drops cached entries up to `index`, but keeps the smallest share and all that are not flushed.
     pub(crate) fn release(&self, index: u64) {
-        let Some(inner) = self.0.upgrade() else { return };
-        let mut state = inner.state.lock();
+        let mut state = self.inner.state.lock();
         let end = state.flushed_next.min(index + 1);
         while state.recent_bytes > CACHE_SHARE_MIN && state.recent.len() > 1 && state.recent_first() < end {
             state.pop_front();
         }
-    }
-}
-
-impl GroupLog {
-    pub(crate) fn cache_handle(&self) -> CacheHandle {
-        CacheHandle(Arc::downgrade(&self.inner))
     }
 
     /// Memory that the newest entries take.

@@ -44,7 +44,7 @@ fn build(journal: Arc<dyn Journal>) -> (GroupLog, Applier) {
     let group = GroupId(5);
     let log = GroupLog::open(group, journal, workers.clone(), budget).expect("opened");
     let snapshots = Arc::new(MemoryDisk::new().snapshots());
-    let (applier, _) = Applier::new(group, Box::new(Void), None, snapshots, workers, log.cache_handle());
+    let (applier, _) = Applier::new(group, Box::new(Void), None, snapshots, workers);
     (log, applier)
 }
 

@@ -512,7 +512,7 @@ async fn peers_of_another_cluster_and_calls_for_another_node_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_group_with_other_replicas_caches_what_it_has_applied() {
+async fn only_entries_that_a_follower_lacks_stay_in_the_cache() {
     let wires = Wires::default();
     let mut first = memory_node(1, &wires, MemoryDisk::new());
     let groups = [first.open(1, Some(&members(&[1]))).await.expect("opened")];
@@ -530,5 +530,11 @@ async fn only_a_group_with_other_replicas_caches_what_it_has_applied() {
     groups[0].add_learner(NodeId(2), "n2", SOON).await.expect("learner");
     fill().await;
     same_books(&[&first, &second], 60).await;
+    for node in [&first, &second] {
+        assert!(node.host.cache_bytes() < 700_000, "{} bytes", node.host.cache_bytes());
+    }
+
+    second.host.stop().await;
+    fill().await;
     assert!(first.host.cache_bytes() > 3_000_000, "{} bytes", first.host.cache_bytes());
 }

@@ -9,10 +9,10 @@ use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckoner_client::books::reports::Books;
 use reckoner_client::client::Client;
-use reckoner_client::export::by_slot::export_slots;
+use reckoner_client::export::by_slot::read_slots;
 use reckoner_client::export::dataset::Dataset;
-use reckoner_client::export::parquet::ParquetFile;
-use reckoner_client::export::run::{Piece, Selection};
+use reckoner_client::export::files::Layout;
+use reckoner_client::export::run::Selection;
 use reckoner_client::files::standard::IMPORT_ROWS_MAX;
 use reckoner_client::invoice::fetch::InvoiceReader;
 use reckoner_client::proto::{
@@ -254,26 +254,19 @@ impl CustomerBase {
         Ok(())
     }
 
-    /// Writes the two datasets that have rows for every bill, as Parquet.
+    /// Writes the Parquet files of FOCUS as the command line does.
     async fn export(&self, cycle: CycleId) -> Result<()> {
-        let file =
-            |own: Dataset| anyhow::Ok(ParquetFile::new(tempfile::tempfile()?, own.columns().context("a table")?)?);
-        let (mut costs, mut details, mut bills) = (file(Dataset::CostAndUsage)?, file(Dataset::InvoiceDetail)?, 0);
+        let (folder, datasets) = (tempfile::tempdir()?, Dataset::FOCUS.to_vec());
+        let layout = Layout { folder: folder.path().to_owned(), datasets: datasets.clone(), is_parquet: true };
         let reader = Arc::new(InvoiceReader::new(self.client.clone(), Offload::in_place()));
-        let selection = Selection { cycle, customer: None, datasets: Dataset::FOCUS.to_vec() };
-        let mut chunks = export_slots(reader, selection, 0..SLOTS, drop).await?;
-        while let Some(chunk) = chunks.try_next().await? {
-            bills += chunk.totals.bills;
-            for piece in chunk.pieces {
-                match piece {
-                    (Dataset::CostAndUsage, Piece::Rows(rows)) => costs.add(rows)?,
-                    (Dataset::InvoiceDetail, Piece::Rows(rows)) => details.add(rows)?,
-                    _ => (),
-                }
-            }
+        let mut files = layout.create(&datasets, None)?;
+        let mut customers = read_slots(reader, Selection { cycle, customer: None, datasets }, 0..SLOTS, drop).await?;
+        while let Some(customer) = customers.try_next().await? {
+            files.add(customer)??;
         }
+        let bills = files.finish()?.totals.bills;
         ensure!(bills == u64::from(self.customers), "the export has {bills} bills");
-        Ok(costs.finish().and(details.finish())?)
+        Ok(())
     }
 }
 

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use clap::{Args, ValueEnum};
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use indicatif::ProgressBar;
-use reckoner_render::export::by_slot::export_slots;
+use reckoner_render::export::by_slot::read_slots;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::files::{ExportedFiles, Layout, ManifestFile, OpenFiles};
 use reckoner_render::export::partitions::Partitions;
-use reckoner_render::export::run::{Chunk, Selection, export};
+use reckoner_render::export::run::{CustomerExports, Selection, read_customers};
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task::{self, Offload};
@@ -117,7 +117,7 @@ pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> R
         let scratch = fs::create_dir_all(parent).and_then(|()| tempfile::tempdir_in(parent)).map_err(failed)?;
         let layout = Layout { folder: scratch.path().join("export"), ..layout };
         let files = layout.create(&layout.datasets, None).map_err(failed)?;
-        let files = fill(files, all_chunks(reader, selection, &bar).await?, target).await?;
+        let files = fill(files, all_customers(reader, selection, &bar).await?, target).await?;
         let manifest = Manifest::write(cycle, files.finish().map_err(failed)?, &layout.folder)?;
         fs::rename(&layout.folder, target).map_err(failed)?;
         manifest
@@ -127,23 +127,25 @@ pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> R
     Ok(Exit::Ok)
 }
 
-type Chunks = BoxStream<'static, Result<Chunk, Error>>;
-
-async fn all_chunks(reader: InvoiceReader, selection: Selection, bar: &ProgressBar) -> Result<Chunks, Error> {
+async fn all_customers(
+    reader: InvoiceReader,
+    selection: Selection,
+    bar: &ProgressBar,
+) -> Result<CustomerExports, Error> {
     if selection.customer.is_none() {
         let (own, bar) = (Arc::new(InvoiceReader::new(reader.client.clone(), Offload::in_place())), bar.clone());
-        match export_slots(own, selection.clone(), 0..SLOTS, move |slots| bar.inc(slots.into())).await {
+        match read_slots(own, selection.clone(), 0..SLOTS, move |slots| bar.inc(slots.into())).await {
             // A node of an earlier release is read customer by customer.
             Err(error) if error.is_unimplemented() => (),
-            chunks => return chunks,
+            customers => return customers,
         }
     }
-    Ok(export(reader, selection, |_| true))
+    Ok(read_customers(reader, selection, |_| true))
 }
 
-async fn fill(mut files: OpenFiles, mut chunks: Chunks, target: &Path) -> Result<OpenFiles, Error> {
-    while let Some(chunk) = chunks.try_next().await? {
-        files.add(chunk).map_err(cannot_write(target))?;
+async fn fill(mut files: OpenFiles, mut customers: CustomerExports, target: &Path) -> Result<OpenFiles, Error> {
+    while let Some(customer) = customers.try_next().await? {
+        files.add(customer)?.map_err(cannot_write(target))?;
     }
     Ok(files)
 }
@@ -163,8 +165,8 @@ async fn write_partitions(
                 bar.inc(slots.len() as u64);
                 return Ok(exported);
             }
-            let chunks = export_slots(reader, selection, slots, move |slots| bar.inc(slots.into())).await?;
-            let files = fill(partitions.create(number).map_err(cannot_write(target))?, chunks, target).await?;
+            let customers = read_slots(reader, selection, slots, move |slots| bar.inc(slots.into())).await?;
+            let files = fill(partitions.create(number).map_err(cannot_write(target))?, customers, target).await?;
             partitions.finish(number, files).map_err(cannot_write(target))
         })
     };

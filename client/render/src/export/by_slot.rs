@@ -14,7 +14,7 @@ use reckoner_sdk::task;
 use tokio::sync::mpsc;
 
 use super::dataset::Dataset;
-use super::run::{CUSTOMERS_AT_ONCE, Chunk, Selection, chunk_from};
+use super::run::{CUSTOMERS_AT_ONCE, Chunk, CustomerExports, Selection, chunks, read_part};
 use crate::invoice::fetch::InvoiceReader;
 
 /// An export is sorted by customer if its bills fit in so many bytes: about 20,000 small customers.
@@ -28,6 +28,18 @@ pub async fn export_slots(
     slots: Range<u16>,
     progress: impl Fn(u32) + Send + 'static,
 ) -> Result<BoxStream<'static, Result<Chunk, Error>>, Error> {
+    let (offload, datasets) = (reader.offload.clone(), selection.datasets.clone());
+    Ok(chunks(read_slots(reader, selection, slots, progress).await?, offload, datasets))
+}
+
+/// [`export_slots`] without the rendering.
+#[doc(hidden)]
+pub async fn read_slots(
+    reader: Arc<InvoiceReader>,
+    selection: Selection,
+    slots: Range<u16>,
+    progress: impl Fn(u32) + Send + 'static,
+) -> Result<CustomerExports, Error> {
     let with_usage = selection.datasets.contains(&Dataset::Usage);
     let parts = read_ahead(reader.client.bills_parts(selection.cycle, slots, with_usage));
     let mut parts = parts.inspect_ok(move |part| progress(part.slots)).fuse();
@@ -44,8 +56,8 @@ pub async fn export_slots(
 
     let (rest, selection) = (parts.map_ok(|part| stream::iter(part.customers).map(Ok)), Arc::new(selection));
     let customers = stream::iter(first).map(Ok).chain(rest.try_flatten());
-    let chunks = customers.map_ok(move |own| chunk_from(reader.clone(), selection.clone(), own));
-    Ok(chunks.try_buffered(CUSTOMERS_AT_ONCE).boxed())
+    let exports = customers.map_ok(move |part| read_part(reader.clone(), selection.clone(), part));
+    Ok(exports.try_buffered(CUSTOMERS_AT_ONCE).boxed())
 }
 
 /// Lets the cluster prepare the next part while this one is written.

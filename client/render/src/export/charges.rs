@@ -23,6 +23,18 @@ pub enum Category {
     Adjustment,
 }
 
+impl Category {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Category::Usage => "Usage",
+            Category::Purchase => "Purchase",
+            Category::Credit => "Credit",
+            Category::Tax => "Tax",
+            Category::Adjustment => "Adjustment",
+        }
+    }
+}
+
 /// Its amounts are in the currency of the payable.
 #[derive(Debug)]
 pub struct Charge<'i> {

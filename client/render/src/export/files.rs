@@ -5,13 +5,18 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use reckoner_sdk::error::Error;
 use reckoner_shard::base::hash::hex;
 use serde::{Deserialize, Serialize};
 
+use super::csv_file::CsvFile;
 use super::dataset::Dataset;
 use super::parquet::ParquetFile;
-use super::run::{Chunk, Piece, Totals};
+use super::run::{CustomerExport, Piece, Totals};
 use super::table::csv_header;
+use super::values::Value;
+
+const BUFFER_BYTES: usize = 1 << 16;
 
 /// Where the files go, and in which format.
 #[derive(Clone, Debug)]
@@ -42,6 +47,7 @@ pub struct ExportedFiles {
 /// The files that are being written.
 pub struct OpenFiles {
     folder: PathBuf,
+    datasets: Vec<Dataset>,
     outputs: BTreeMap<Dataset, Output>,
     pub totals: Totals,
 }
@@ -54,6 +60,7 @@ struct Output {
 
 enum Sink {
     Text(BufWriter<File>),
+    Csv(Box<CsvFile<File>>),
     Parquet(Box<ParquetFile>),
 }
 
@@ -62,7 +69,7 @@ impl Layout {
     pub fn create(&self, datasets: &[Dataset], partition: Option<u16>) -> io::Result<OpenFiles> {
         let create = |own: &Dataset| Ok((*own, Output::create(self, *own, self.name(*own, partition))?));
         let outputs = datasets.iter().map(create).collect::<io::Result<_>>()?;
-        Ok(OpenFiles { folder: self.folder.clone(), outputs, totals: Totals::default() })
+        Ok(OpenFiles { folder: self.folder.clone(), datasets: datasets.to_vec(), outputs, totals: Totals::default() })
     }
 
     /// Readers of Parquet take a folder for one table, so all datasets but the main one get folders of their own.
@@ -78,17 +85,23 @@ impl Layout {
 }
 
 impl OpenFiles {
-    pub fn add(&mut self, chunk: Chunk) -> io::Result<()> {
+    /// The outer error is about the customer's bills, and the inner one about the files.
+    pub fn add(&mut self, customer: CustomerExport) -> Result<io::Result<()>, Error> {
+        let mut written = Ok(());
+        let mut push = |dataset: Dataset, row: &[Value<'_>]| {
+            if let Some(output) = self.outputs.get_mut(&dataset).filter(|_| written.is_ok()) {
+                written = output.push(row.iter().copied());
+            }
+        };
+        let chunk = customer.render(&self.datasets, Some(&mut push))?;
         self.totals.add(&chunk.totals);
-        for (dataset, piece) in chunk.pieces {
-            self.outputs.get_mut(&dataset).map_or(Ok(()), |own| own.add(piece))?;
-        }
-        Ok(())
+        let add = |(dataset, piece)| self.outputs.get_mut(&dataset).map_or(Ok(()), |output| output.add(piece));
+        Ok(written.and_then(|()| chunk.pieces.into_iter().try_for_each(add)))
     }
 
     /// Writes what depends on the totals, and flushes the files to disk.
     pub fn finish(self) -> io::Result<ExportedFiles> {
-        let OpenFiles { folder, outputs, totals } = self;
+        let OpenFiles { folder, outputs, totals, .. } = self;
         let finish = |(dataset, own): (Dataset, Output)| own.finish(totals.last_piece(dataset), &folder).transpose();
         Ok(ExportedFiles { files: outputs.into_iter().filter_map(finish).collect::<io::Result<_>>()?, totals })
     }
@@ -101,22 +114,29 @@ impl Output {
         let mut file = File::create(path)?;
         let sink = match columns {
             Some(columns) if layout.is_parquet => Sink::Parquet(Box::new(ParquetFile::new(file, columns)?)),
-            _ => {
-                file.write_all(&columns.map(csv_header).unwrap_or_default())?;
-                Sink::Text(BufWriter::with_capacity(1 << 16, file))
+            Some(columns) => {
+                file.write_all(&csv_header(columns))?;
+                Sink::Csv(Box::new(CsvFile::new(file, BUFFER_BYTES)))
             }
+            None => Sink::Text(BufWriter::with_capacity(BUFFER_BYTES, file)),
         };
         Ok(Output { name, rows: columns.map(|_| 0), sink })
     }
 
     fn add(&mut self, piece: Piece) -> io::Result<()> {
-        if let (Piece::Rows(rows), Some(count)) = (&piece, &mut self.rows) {
-            *count += rows.len() as u64;
-        }
         match (&mut self.sink, piece) {
-            (Sink::Parquet(file), Piece::Rows(rows)) => Ok(file.add(rows)?),
-            (Sink::Parquet(_), Piece::Text(_)) => unreachable!("a journal is never Parquet"),
-            (Sink::Text(file), piece) => file.write_all(&piece.into_bytes()),
+            (_, Piece::Rows(rows)) => rows.iter().try_for_each(|row| self.push(Value::of_row(row))),
+            (Sink::Text(file), Piece::Text(text)) => file.write_all(text.as_bytes()),
+            (_, Piece::Text(_)) => unreachable!("a journal is never a table"),
+        }
+    }
+
+    fn push<'a>(&mut self, row: impl Iterator<Item = Value<'a>>) -> io::Result<()> {
+        self.rows = self.rows.map(|count| count + 1);
+        match &mut self.sink {
+            Sink::Parquet(file) => Ok(file.push(row)?),
+            Sink::Csv(file) => file.push(row),
+            Sink::Text(_) => unreachable!("a journal has no rows"),
         }
     }
 
@@ -125,6 +145,7 @@ impl Output {
         last.map_or(Ok(()), |piece| self.add(piece))?;
         match self.sink {
             Sink::Text(mut file) => file.flush()?,
+            Sink::Csv(mut file) => file.writer.flush()?,
             Sink::Parquet(file) => file.finish()?,
         }
         let path = folder.join(&self.name);

@@ -1,11 +1,13 @@
 //! Cost and usage, invoice detail and billing periods of FOCUS 1.4. `charges.rs` says what a row is.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate};
 use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::bill::{Item, Line, Source};
+use reckoner_shard::billing::bill::{Item, Line, Source, Tier};
 use reckoner_shard::billing::view::LineView;
 use reckoner_shard::pricing::order::Stage;
 use serde_json::{Map, json};
@@ -14,6 +16,7 @@ use super::charges::{Category, Charge};
 use super::commitments::commitment_id;
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};
 use super::table::{Column, Row};
+use super::values::{RowSink, Value, set};
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::voided_bill;
 
@@ -104,68 +107,139 @@ const UNITS: &str = "Units";
 /// The billing periods of an export by their issuer, beginning and end, each with the time of its latest bill.
 pub type BillingPeriods = BTreeMap<(String, Timestamp, Timestamp), Timestamp>;
 
+/// The texts of a row that its bill does not have ready. Each row reuses their memory.
+#[derive(Default)]
+struct ChargeTexts {
+    subcategory: String,
+    detail_id: String,
+    clauses: String,
+    tags: String,
+    price_id: String,
+    price_details: String,
+}
+
 /// A row for each charge. `commitments` are the clauses that the dataset of commitments has.
-pub fn cost_and_usage(invoice: &Invoice, charges: &[Charge<'_>], commitments: &BTreeSet<&str>) -> Vec<Row> {
-    let (body, issuer) = (&invoice.body, invoice.seller.issuer.name.as_str());
-    let mut shared = of_bill(invoice, COST_AND_USAGE);
-    shared.set("BillingAccountName", invoice.payer_name()).set("BillingAccountType", "Payer");
-    shared.set("HostProviderName", issuer).set("x_Customer", body.root.as_str());
-    shared.set(
-        "ChargeClass",
-        matches!(&*invoice.kind, "correction" | "refund" | "void" | "reissue").then_some("Correction"),
+pub(super) fn cost_and_usage(
+    invoice: &Invoice,
+    charges: &[Charge<'_>],
+    commitments: &BTreeSet<&str>,
+    sink: RowSink<'_>,
+) {
+    let (body, issuer, period) = (&invoice.body, invoice.seller.issuer.name.as_str(), invoice.period());
+    let (currency, number) = (body.currency.to_string(), invoice.printed_number(&invoice.number));
+    let is_correction = matches!(&*invoice.kind, "correction" | "refund" | "void" | "reissue");
+    let (mut shared, mut texts) = ([Value::Null; COST_AND_USAGE.len()], ChargeTexts::default());
+    set!(shared in COST_AND_USAGE:
+        "BillingAccountId" = body.payer.as_str(), "BillingAccountName" = invoice.payer_name(),
+        "BillingAccountType" = "Payer", "BillingCurrency" = currency.as_str(),
+        "BillingPeriodStart" = period.from, "BillingPeriodEnd" = period.until,
+        "InvoiceId" = number, "InvoiceIssuerName" = issuer, "HostProviderName" = issuer,
+        "ChargeClass" = is_correction.then_some("Correction"), "x_Customer" = body.root.as_str(),
     );
 
-    let row = |charge: &Charge<'_>| {
-        let (mut row, service) = (shared.clone(), service_of(invoice, charge));
-        let (category, time) = (invoice.seller.category(service), time_of(invoice, charge));
-        row.set("BilledCost", charge.billed).set("EffectiveCost", charge.effective);
-        row.set("ListCost", charge.list).set("ContractedCost", charge.contracted);
-        row.set("ChargeCategory", format!("{:?}", charge.category)).set("ChargeFrequency", frequency_of(charge));
-        row.set("ChargeDescription", charge.line.map_or_else(str::to_owned, |line| invoice.describe(line)));
-        row.set("ChargePeriodStart", time.from).set("ChargePeriodEnd", time.until);
-        row.set("ServiceProviderName", invoice.seller.seller_of(service).map_or(issuer, |seller| seller.as_str()));
-        row.set("ServiceName", invoice.seller.service(service)).set("ServiceCategory", category);
-        row.set("ServiceSubcategory", format!("Other ({category})"));
-        row.set("InvoiceDetailId", detail_id(invoice, charge.category, service));
-        row.set("ContractApplied", applied(invoice, charge, commitments));
-        row.set("x_Clauses", charge.clauses.iter().map(|own| own.as_str()).collect::<Vec<_>>().join(","));
-        row.set("x_Line", charge.line.ok().map(|line| u64::from(line.id)));
-        if let Some((line, item)) = charge.line.ok().and_then(|line| Some((line, body.item(line)?))) {
-            set_series(&mut row, item);
-            if matches!(charge.category, Category::Usage | Category::Purchase) {
-                set_price(&mut row, invoice, charge, (line, item));
-            }
+    for charge in charges {
+        let (mut row, service) = (shared, service_of(invoice, charge));
+        let (category, time) = (invoice.seller.category(service), fee_days(invoice, charge).unwrap_or(period));
+        let series = charge.line.ok().and_then(|line| Some((line, body.item(line)?)));
+        let priced = series.filter(|_| matches!(charge.category, Category::Usage | Category::Purchase));
+        texts.describe(number, charge, (service, category), series.map(|(_, item)| item));
+        texts.describe_price(invoice, priced.map(|(line, _)| line));
+        let description = charge.line.map_or_else(str::to_owned, |line| invoice.describe(line));
+        let applied = applied(invoice, charge, commitments);
+        set!(row in COST_AND_USAGE:
+            "BilledCost" = charge.billed, "EffectiveCost" = charge.effective,
+            "ListCost" = charge.list, "ContractedCost" = charge.contracted,
+            "ChargeCategory" = charge.category.name(), "ChargeFrequency" = frequency_of(charge),
+            "ChargeDescription" = description.as_str(), "ChargePeriodStart" = time.from, "ChargePeriodEnd" = time.until,
+            "ServiceProviderName" = invoice.seller.seller_of(service).map_or(issuer, |seller| seller.as_str()),
+            "ServiceName" = invoice.seller.service(service), "ServiceCategory" = category,
+            "ServiceSubcategory" = texts.subcategory.as_str(), "InvoiceDetailId" = texts.detail_id.as_str(),
+            "SkuPriceId" = texts.price_id.as_str(), "SkuPriceDetails" = texts.price_details.as_str(),
+            "Tags" = texts.tags.as_str(), "ContractApplied" = applied.as_deref(),
+            "x_Clauses" = texts.clauses.as_str(), "x_Line" = charge.line.ok().map(|line| u64::from(line.id)),
+        );
+        series.into_iter().for_each(|(_, item)| set_series(&mut row, item));
+        priced.into_iter().for_each(|priced| set_price(&mut row, invoice, charge, priced));
+        sink(&row);
+    }
+}
+
+impl ChargeTexts {
+    fn describe(&mut self, number: &str, charge: &Charge<'_>, (service, category): (&str, &str), item: Option<&Item>) {
+        overwrite(&mut self.subcategory, ["Other (", category, ")"]);
+        overwrite(&mut self.detail_id, detail_id(number, charge.category, service));
+        overwrite(&mut self.clauses, charge.clauses.iter().flat_map(|clause| [",", clause.as_str()]).skip(1));
+        self.tags.clear();
+        if let Some(attributes) = item.map(|item| &item.series.attributes).filter(|attributes| !attributes.is_empty()) {
+            let tags: Map<_, _> = attributes.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
+            self.tags = serde_json::Value::from(tags).to_string();
         }
-        row
-    };
-    charges.iter().map(row).collect()
+    }
+
+    fn describe_price(&mut self, invoice: &Invoice, line: Option<&Line>) {
+        self.price_id.clear();
+        self.price_details.clear();
+        let Some(line) = line else { return };
+        let (name, tier) = match &line.source {
+            Source::Fee { fee, .. } => return self.price_id.push_str(fee.as_str()),
+            Source::FreeUnits { price } | Source::FreePool { pool: price } => {
+                return self.price_id.extend([price.as_str(), "/free"]);
+            }
+            Source::Price { price, tier, .. } => (Cow::from(price.as_str()), Some(*tier)),
+            _ => {
+                let view = LineView::new(&voided_bill(invoice).unwrap_or(invoice).body, line);
+                (view.made_by.name().into(), view.tier)
+            }
+        };
+        self.price_id.push_str(&name);
+        if let Some(Tier { index, begin, end }) = tier {
+            _ = write!(self.price_id, "/{index}");
+            _ = match end {
+                Some(end) => write!(self.price_details, r#"{{"x_TierBegin":"{begin}","x_TierEnd":"{end}"}}"#),
+                None => write!(self.price_details, r#"{{"x_TierBegin":"{begin}","x_TierEnd":null}}"#),
+            };
+        }
+    }
+}
+
+fn overwrite<'a>(text: &mut String, parts: impl IntoIterator<Item = &'a str>) {
+    text.clear();
+    text.extend(parts);
 }
 
 /// A row for each category and service of a bill.
-pub fn invoice_detail(invoice: &Invoice, charges: &[Charge<'_>]) -> Vec<Row> {
+pub(super) fn invoice_detail(invoice: &Invoice, charges: &[Charge<'_>], sink: RowSink<'_>) {
     let mut sums: BTreeMap<(Category, &str), Money> = BTreeMap::new();
     for charge in charges {
         sums.entry((charge.category, service_of(invoice, charge))).or_default().0 += charge.billed.0;
     }
 
-    let mut shared = of_bill(invoice, INVOICE_DETAIL);
-    for column in ["InvoiceDetailCreated", "InvoiceDetailLastUpdated", "InvoiceIssueDate"] {
-        shared.set(column, invoice.issued_at);
-    }
-    shared.set("InvoiceIssueStatus", "Issued").set("PaymentTerms", format!("Net {}", invoice.payment_days()));
-    shared.set("PaymentDueDate", invoice.due_day().map(|day| invoice.calendar.instant(day)));
-    shared.set("PurchaseOrderNumber", invoice.bill_to().and_then(|own| own.reference.clone()));
+    let (body, period, issued) = (&invoice.body, invoice.period(), invoice.issued_at);
+    let (currency, number) = (body.currency.to_string(), invoice.printed_number(&invoice.number));
+    let terms = format!("Net {}", invoice.payment_days());
     let original = invoice.amends.original.as_deref().unwrap_or(&invoice.number);
-    shared.set("ReferenceInvoiceId", invoice.printed_number(original));
+    let (mut shared, mut id) = ([Value::Null; INVOICE_DETAIL.len()], String::new());
+    set!(shared in INVOICE_DETAIL:
+        "BillingAccountId" = body.payer.as_str(), "BillingCurrency" = currency.as_str(),
+        "BillingPeriodStart" = period.from, "BillingPeriodEnd" = period.until,
+        "InvoiceId" = number, "InvoiceIssuerName" = invoice.seller.issuer.name.as_str(),
+        "InvoiceDetailCreated" = issued, "InvoiceDetailLastUpdated" = issued, "InvoiceIssueDate" = issued,
+        "InvoiceIssueStatus" = "Issued", "PaymentTerms" = terms.as_str(),
+        "PaymentDueDate" = invoice.due_day().map(|day| invoice.calendar.instant(day)),
+        "PurchaseOrderNumber" = invoice.bill_to().and_then(|recipient| recipient.reference.as_deref()),
+        "ReferenceInvoiceId" = invoice.printed_number(original),
+    );
 
-    let row = |((category, service), amount): ((Category, &str), Money)| {
-        let (mut row, name) = (shared.clone(), invoice.seller.service(service));
-        row.set("BilledCost", amount).set("ChargeCategory", format!("{category:?}"));
-        row.set("InvoiceDetailId", detail_id(invoice, category, service)).set("InvoiceDetailDescription", name);
-        row.set("InvoiceDetailGrain", json!({ "ServiceName": name }).to_string());
-        row
-    };
-    sums.into_iter().map(row).collect()
+    for ((category, service), amount) in sums {
+        let (mut row, name) = (shared, invoice.seller.service(service));
+        let grain = ["{\"ServiceName\":", &serde_json::to_string(name).expect("a text is JSON"), "}"].concat();
+        overwrite(&mut id, detail_id(number, category, service));
+        set!(row in INVOICE_DETAIL:
+            "BilledCost" = amount, "ChargeCategory" = category.name(), "InvoiceDetailId" = id.as_str(),
+            "InvoiceDetailDescription" = name, "InvoiceDetailGrain" = grain.as_str(),
+        );
+        sink(&row);
+    }
 }
 
 /// A row for each period. They are closed once no customer's cycle is open.
@@ -180,28 +254,19 @@ pub fn billing_periods(periods: BillingPeriods, is_closed: bool) -> Vec<Row> {
     periods.into_iter().map(row).collect()
 }
 
-/// What both tables say of a bill.
-fn of_bill(invoice: &Invoice, columns: &'static [Column]) -> Row {
-    let (mut row, body, period) = (Row::new(columns), &invoice.body, invoice.period());
-    row.set("BillingAccountId", body.payer.as_str()).set("BillingCurrency", body.currency.to_string());
-    row.set("BillingPeriodStart", period.from).set("BillingPeriodEnd", period.until);
-    row.set("InvoiceId", invoice.printed_number(&invoice.number));
-    row.set("InvoiceIssuerName", &*invoice.seller.issuer.name);
-    row
-}
-
-fn set_series(row: &mut Row, item: &Item) {
+fn set_series<'a>(row: &mut [Value<'a>], item: &'a Item) {
     let (series, account) = (&item.series, item.series.account.as_str());
-    let tags: Map<_, _> = series.attributes.iter().map(|(name, value)| (name.clone(), json!(value))).collect();
-    row.set("SubAccountId", account).set("SubAccountName", account).set("SubAccountType", "Account");
-    row.set("RegionId", &*series.region).set("RegionName", &*series.region).set("x_Operation", &*series.operation);
-    row.set("ResourceId", tags.get("resource").and_then(|own| own.as_str()));
-    row.set("Tags", (!tags.is_empty()).then(|| json!(tags).to_string()));
+    let resource = series.attributes.iter().find(|(name, _)| name == "resource");
+    set!(row in COST_AND_USAGE:
+        "SubAccountId" = account, "SubAccountName" = account, "SubAccountType" = "Account",
+        "RegionId" = &*series.region, "RegionName" = &*series.region, "x_Operation" = &*series.operation,
+        "ResourceId" = resource.map(|(_, value)| value.as_str()),
+    );
 }
 
 /// FOCUS has a cost be its quantity times a price that is not below zero. So where packages, parts of periods or an
 /// exchange make the line's own rate another one, the price follows from the cost.
-fn set_price(row: &mut Row, invoice: &Invoice, charge: &Charge<'_>, (line, item): (&Line, &Item)) {
+fn set_price<'a>(row: &mut [Value<'a>], invoice: &Invoice, charge: &Charge<'_>, (line, item): (&Line, &'a Item)) {
     // The charges of a void have the lines of the bill that it cancels.
     let sign = if voided_bill(invoice).is_some() { -1 } else { 1 };
     let counted = line.quantity.filter(|own| !own.is_zero()).map(|own| Quantity(sign * own.0));
@@ -212,29 +277,21 @@ fn set_price(row: &mut Row, invoice: &Invoice, charge: &Charge<'_>, (line, item)
         let stated = line.rate.filter(|rate| Money::of(quantity, *rate) == Some(cost));
         stated.or_else(|| multiply_divide(cost.0, power_of_ten(RATE_SCALE), quantity.0, Rounding::HalfUp).map(Rate))
     };
-    row.set("PricingQuantity", quantity).set("PricingUnit", unit).set("PricingCategory", "Standard");
-    row.set("ListUnitPrice", price(charge.list)).set("ContractedUnitPrice", price(charge.contracted));
+    let list_price = price(charge.list);
+    set!(row in COST_AND_USAGE:
+        "PricingQuantity" = quantity, "PricingUnit" = unit, "PricingCategory" = "Standard", "ListUnitPrice" = list_price,
+        "ContractedUnitPrice" = if charge.contracted == charge.list { list_price } else { price(charge.contracted) },
+        "SkuId" = item.sku.as_str(), "SkuMeter" = item.meter.as_ref().map(|meter| meter.as_str()),
+    );
     if charge.category == Category::Usage {
-        row.set("ConsumedQuantity", counted.unwrap_or_default()).set("ConsumedUnit", unit);
+        set!(row in COST_AND_USAGE: "ConsumedQuantity" = counted.unwrap_or_default(), "ConsumedUnit" = unit);
     }
-
-    let LineView { made_by, tier, .. } = LineView::new(&voided_bill(invoice).unwrap_or(invoice).body, line);
-    let id = match (&line.source, tier) {
-        (Source::Fee { fee, .. }, _) => fee.to_string(),
-        (Source::FreeUnits { .. } | Source::FreePool { .. }, _) => format!("{}/free", made_by.name()),
-        (_, Some(tier)) => format!("{}/{}", made_by.name(), tier.index),
-        (_, None) => made_by.name(),
-    };
-    row.set("SkuId", item.sku.as_str()).set("SkuMeter", item.meter.as_ref().map(|own| own.as_str()));
-    row.set("SkuPriceId", id);
-    row.set("SkuPriceDetails", tier.map(|own| json!({ "x_TierBegin": own.begin, "x_TierEnd": own.end }).to_string()));
 }
 
 /// Which commitments a charge counts towards. Its cost keeps its digits, so the JSON is written by hand.
 fn applied(invoice: &Invoice, charge: &Charge<'_>, commitments: &BTreeSet<&str>) -> Option<String> {
-    let (contract, cost) = (json!(invoice.body.root), charge.effective);
     let element = |clause: &str| {
-        let id = json!(commitment_id(invoice, clause));
+        let (contract, id, cost) = (json!(invoice.body.root), json!(commitment_id(invoice, clause)), charge.effective);
         format!(r#"{{"ContractId":{contract},"ContractCommitmentId":{id},"ContractCommitmentAppliedCost":{cost}}}"#)
     };
     let clauses = charge.clauses.iter().map(|own| own.as_str()).filter(|own| commitments.contains(own));
@@ -247,18 +304,15 @@ fn service_of<'i>(invoice: &'i Invoice, charge: &Charge<'_>) -> &'i str {
     item.map(|item| item.series.service.as_str()).filter(|own| !own.is_empty()).unwrap_or("Billing")
 }
 
-fn detail_id(invoice: &Invoice, category: Category, service: &str) -> String {
-    format!("{}/{category:?}/{service}", invoice.printed_number(&invoice.number))
+fn detail_id<'a>(invoice_number: &'a str, category: Category, service: &'a str) -> [&'a str; 5] {
+    [invoice_number, "/", category.name(), "/", service]
 }
 
-/// The days of a recurring fee, else the cycle.
-fn time_of(invoice: &Invoice, charge: &Charge<'_>) -> Period {
-    match charge.line.map(|line| &line.source) {
-        Ok(Source::Fee { part, .. }) if part.from < part.until => {
-            Period { from: invoice.calendar.instant(part.from), until: invoice.calendar.instant(part.until) }
-        }
-        _ => invoice.period(),
-    }
+/// The days that a recurring fee is charged for.
+fn fee_days(invoice: &Invoice, charge: &Charge<'_>) -> Option<Period> {
+    let Source::Fee { part, .. } = &charge.line.ok()?.source else { return None };
+    let instant = |day| invoice.calendar.instant(day);
+    (part.from < part.until).then(|| Period { from: instant(part.from), until: instant(part.until) })
 }
 
 fn frequency_of(charge: &Charge<'_>) -> &'static str {

@@ -5,6 +5,7 @@ pub mod by_slot;
 #[doc(hidden)]
 pub mod charges;
 mod commitments;
+mod csv_file;
 pub mod dataset;
 pub mod event_journal;
 #[doc(hidden)]
@@ -21,3 +22,4 @@ mod prepayments;
 pub mod run;
 mod sellers;
 pub mod table;
+mod values;

@@ -1,71 +1,99 @@
 //! Rows as a Parquet file: decimals of 38 digits, instants in microseconds, compressed with Snappy.
 
 use std::fs::File;
+use std::iter::repeat_n;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use parquet::basic::Compression;
-use parquet::column::writer::ColumnWriter;
-use parquet::data_type::{ByteArray, FixedLenByteArray};
+use parquet::column::writer::{ColumnWriter, ColumnWriterImpl};
+use parquet::data_type::{ByteArray, DataType};
 use parquet::errors::Result;
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
+use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::SECOND;
 
-use super::table::{Cell, Column, ColumnType, Row};
+use super::table::{Column, ColumnType, Row};
+use super::values::Value;
 
 /// Rows of a group, which wait in memory: some 30 MB of the widest dataset.
 const GROUP_ROWS: usize = 32_768;
+const BATCH_ROWS: usize = 1_024;
 
 /// A file that is being written.
 pub struct ParquetFile {
     writer: SerializedFileWriter<File>,
     /// The rows of the next group, by column.
     waiting: Vec<ColumnValues>,
+    waiting_rows: usize,
 }
 
-/// The values of one column. Texts and decimals share one buffer, so a value costs no allocation.
+/// The values of one column, as runs of equal values. Most rows repeat most values of the row before.
 #[derive(Default)]
 struct ColumnValues {
-    /// For each row: 1 if it has a value, else 0.
-    levels: Vec<i16>,
+    /// The value of each run, one after the other. Integers are big-endian.
     bytes: Vec<u8>,
-    /// Where each value ends in `bytes`.
-    ends: Vec<usize>,
-    integers: Vec<i64>,
+    earlier: Vec<Run>,
+    latest: Run,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Run {
+    /// The bytes of its value. `None` for nulls.
+    length: Option<u32>,
+    rows: u32,
 }
 
 impl ColumnValues {
-    fn push(&mut self, cell: &Cell) {
-        self.levels.push(i16::from(!matches!(cell, Cell::Null)));
-        match cell {
-            Cell::Null => (),
-            Cell::Text(text) => self.push_bytes(text.as_bytes()),
-            Cell::Decimal(number) => self.push_bytes(&number.0.to_be_bytes()),
-            Cell::Price(number) => self.push_bytes(&number.0.to_be_bytes()),
-            Cell::Time(at) => self.integers.push(at.0.div_euclid(SECOND) * 1_000_000),
-            Cell::Count(count) => self.integers.push(i64::try_from(*count).unwrap_or(i64::MAX)),
+    #[inline(always)]
+    fn push(&mut self, value: Value<'_>) {
+        match value {
+            Value::Null => self.push_bytes(None),
+            Value::Text(text) => self.push_bytes(Some(text.as_bytes())),
+            Value::Decimal(Money(units)) | Value::Price(Rate(units)) => self.push_bytes(Some(&units.to_be_bytes())),
+            Value::Time(at) => self.push_bytes(Some(&(at.0.div_euclid(SECOND) * 1_000_000).to_be_bytes())),
+            Value::Count(count) => self.push_bytes(Some(&i64::try_from(count).unwrap_or(i64::MAX).to_be_bytes())),
         }
     }
 
-    fn push_bytes(&mut self, bytes: &[u8]) {
-        self.bytes.extend_from_slice(bytes);
-        self.ends.push(self.bytes.len());
+    #[inline(always)]
+    fn push_bytes(&mut self, value: Option<&[u8]>) {
+        let length = value.map(|bytes| bytes.len() as u32);
+        if length != self.latest.length || value.is_some_and(|bytes| !self.bytes.ends_with(bytes)) {
+            self.earlier.push(std::mem::replace(&mut self.latest, Run { length, rows: 0 }));
+            self.bytes.extend_from_slice(value.unwrap_or_default());
+        }
+        self.latest.rows += 1;
     }
 
-    fn write(self, writer: &mut ColumnWriter<'_>) -> Result<usize> {
-        let (mut rest, mut begin, levels) = (Bytes::from(self.bytes), 0, Some(&self.levels[..]));
-        let values =
-            self.ends.iter().map(|end| ByteArray::from(rest.split_to(end - std::mem::replace(&mut begin, *end))));
+    fn write(self, writer: &mut ColumnWriter<'_>) -> Result<()> {
         match writer {
-            ColumnWriter::ByteArrayColumnWriter(own) => own.write_batch(&values.collect::<Vec<_>>(), levels, None),
-            ColumnWriter::FixedLenByteArrayColumnWriter(own) => {
-                own.write_batch(&values.map(FixedLenByteArray::from).collect::<Vec<_>>(), levels, None)
+            ColumnWriter::ByteArrayColumnWriter(writer) => self.write_as(writer, ByteArray::from),
+            ColumnWriter::FixedLenByteArrayColumnWriter(writer) => {
+                self.write_as(writer, |bytes| ByteArray::from(bytes).into())
             }
-            ColumnWriter::Int64ColumnWriter(own) => own.write_batch(&self.integers, levels, None),
+            ColumnWriter::Int64ColumnWriter(writer) => self.write_as(writer, |mut bytes| bytes.get_i64()),
             _ => unreachable!("the schema has no other type"),
         }
+    }
+
+    /// Writes batches that fit the processor's cache.
+    fn write_as<T: DataType>(self, writer: &mut ColumnWriterImpl<'_, T>, read: impl Fn(Bytes) -> T::T) -> Result<()> {
+        let (mut rest, mut values, mut levels) = (Bytes::from(self.bytes), Vec::new(), Vec::new());
+        for Run { length, rows } in self.earlier.into_iter().chain([self.latest]) {
+            if let Some(length) = length {
+                values.extend(repeat_n(read(rest.split_to(length as usize)), rows as usize));
+            }
+            levels.extend(repeat_n(i16::from(length.is_some()), rows as usize));
+            if levels.len() >= BATCH_ROWS {
+                writer.write_batch(&values, Some(&levels), None)?;
+                values.clear();
+                levels.clear();
+            }
+        }
+        writer.write_batch(&values, Some(&levels), None).map(drop)
     }
 }
 
@@ -85,28 +113,24 @@ impl ParquetFile {
         let settings =
             WriterProperties::builder().set_compression(Compression::SNAPPY).set_created_by("reckoner".into());
         let writer = SerializedFileWriter::new(file, Arc::new(schema), Arc::new(settings.build()))?;
-        Ok(ParquetFile { writer, waiting: columns.iter().map(|_| ColumnValues::default()).collect() })
+        Ok(ParquetFile { writer, waiting: columns.iter().map(|_| ColumnValues::default()).collect(), waiting_rows: 0 })
     }
 
     pub fn add(&mut self, rows: Vec<Row>) -> Result<()> {
-        for row in rows {
-            self.waiting.iter_mut().zip(&row.cells).for_each(|(column, cell)| column.push(cell));
-            if self.waiting_rows() == GROUP_ROWS {
-                self.write_group()?;
-            }
-        }
-        Ok(())
+        rows.iter().try_for_each(|row| self.push(Value::of_row(row)))
+    }
+
+    pub(super) fn push<'a>(&mut self, row: impl Iterator<Item = Value<'a>>) -> Result<()> {
+        self.waiting.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+        self.waiting_rows += 1;
+        if self.waiting_rows == GROUP_ROWS { self.write_group() } else { Ok(()) }
     }
 
     pub fn finish(mut self) -> Result<()> {
-        if self.waiting_rows() > 0 {
+        if self.waiting_rows > 0 {
             self.write_group()?;
         }
         self.writer.close().map(drop)
-    }
-
-    fn waiting_rows(&self) -> usize {
-        self.waiting.first().map_or(0, |column| column.levels.len())
     }
 
     fn write_group(&mut self) -> Result<()> {
@@ -116,6 +140,7 @@ impl ParquetFile {
             std::mem::take(values).write(column.untyped())?;
             column.close()?;
         }
+        self.waiting_rows = 0;
         group.close().map(drop)
     }
 }

@@ -10,6 +10,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::{CycleState, customers};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRequest};
+use reckoner_sdk::task::Offload;
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
@@ -21,7 +22,8 @@ use super::commitments::commitments;
 use super::dataset::Dataset;
 use super::face_value::RemainderReader;
 use super::focus::{self, BillingPeriods};
-use super::table::{Row, csv_rows};
+use super::table::{Row, collect_rows, csv_rows};
+use super::values::{RowSink, Value};
 use super::{journal, plain};
 use crate::invoice::fetch::InvoiceReader;
 use crate::invoice::issued::Invoice;
@@ -112,33 +114,89 @@ impl Totals {
     }
 }
 
+/// One customer's bills and usage, before they are rendered. The default stands for no customer.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct CustomerExport {
+    invoices: Vec<Invoice>,
+    usage: Option<Vec<Row>>,
+    totals: Totals,
+}
+
+#[doc(hidden)]
+pub type CustomerExports = BoxStream<'static, Result<CustomerExport, Error>>;
+
+/// Takes a row of a dataset.
+pub(super) type DatasetSink<'s> = &'s mut dyn FnMut(Dataset, &[Value<'_>]);
+
+impl CustomerExport {
+    /// With a sink, the rows for the lines of FOCUS go there, and the chunk has the rest.
+    pub(super) fn render(self, datasets: &[Dataset], sink: Option<DatasetSink<'_>>) -> Result<Chunk, Error> {
+        if self.totals.customers == 0 {
+            return Ok(Chunk::default());
+        }
+        let mut chunk = render_to(&self.invoices, datasets, sink)?;
+        chunk.totals.add(&self.totals);
+        chunk.pieces.extend(self.usage.map(|rows| (Dataset::Usage, Piece::Rows(rows))));
+        Ok(chunk)
+    }
+}
+
 /// A chunk for each customer that is wanted. After an error the export is not whole.
 pub fn export(
     reader: InvoiceReader,
     selection: Selection,
     is_wanted: impl Fn(&str) -> bool + Send + 'static,
 ) -> BoxStream<'static, Result<Chunk, Error>> {
+    let (offload, datasets) = (reader.offload.clone(), selection.datasets.clone());
+    chunks(read_customers(reader, selection, is_wanted), offload, datasets)
+}
+
+pub(super) fn chunks(
+    customers: CustomerExports,
+    offload: Offload,
+    datasets: Vec<Dataset>,
+) -> BoxStream<'static, Result<Chunk, Error>> {
+    let render = move |customer: CustomerExport| {
+        let (offload, datasets) = (offload.clone(), datasets.clone());
+        async move { offload.run(move || customer.render(&datasets, None)).await }
+    };
+    customers.and_then(render).boxed()
+}
+
+/// [`export`] without the rendering.
+#[doc(hidden)]
+pub fn read_customers(
+    reader: InvoiceReader,
+    selection: Selection,
+    is_wanted: impl Fn(&str) -> bool + Send + 'static,
+) -> CustomerExports {
     let all = customers(reader.client.clone(), selection.customer.clone());
     let (reader, selection) = (Arc::new(reader), Arc::new(selection));
-    let wanted = all.try_filter(move |own| std::future::ready(is_wanted(&own.customer)));
-    wanted.map_ok(move |own| chunk_of(reader.clone(), selection.clone(), own)).try_buffered(CUSTOMERS_AT_ONCE).boxed()
+    let wanted = all.try_filter(move |hierarchy| std::future::ready(is_wanted(&hierarchy.customer)));
+    let read = move |hierarchy| read_hierarchy(reader.clone(), selection.clone(), hierarchy);
+    wanted.map_ok(read).try_buffered(CUSTOMERS_AT_ONCE).boxed()
 }
 
-async fn chunk_of(reader: Arc<InvoiceReader>, selection: Arc<Selection>, hierarchy: Hierarchy) -> Result<Chunk, Error> {
+async fn read_hierarchy(
+    reader: Arc<InvoiceReader>,
+    selection: Arc<Selection>,
+    hierarchy: Hierarchy,
+) -> Result<CustomerExport, Error> {
     let state = CycleState::of(&hierarchy, selection.cycle);
     if state == CycleState::Absent {
-        return Ok(Chunk::default());
+        return Ok(CustomerExport::default());
     }
     let (customer, is_closed) = (hierarchy.customer, state == CycleState::Issued);
-    chunk_from(reader, selection, CustomerBills { customer, is_closed, is_omitted: true, ..Default::default() }).await
+    read_part(reader, selection, CustomerBills { customer, is_closed, is_omitted: true, ..Default::default() }).await
 }
 
-/// The chunk of one customer. Its bills and its usage are fetched if they are omitted.
-pub(super) async fn chunk_from(
+/// Reads one customer. Its bills and its usage are fetched if they are omitted.
+pub(super) async fn read_part(
     reader: Arc<InvoiceReader>,
     selection: Arc<Selection>,
     mut part: CustomerBills,
-) -> Result<Chunk, Error> {
+) -> Result<CustomerExport, Error> {
     let customer = AccountId::new(&part.customer).map_err(|error| Error::invalid(error.to_string()))?;
     let (cycle, is_closed) = (selection.cycle, part.is_closed);
     let usage = part.has_usage.then(|| std::mem::take(&mut part.usage));
@@ -162,20 +220,18 @@ pub(super) async fn chunk_from(
             remainders.complete(&reader, invoice).await?;
         }
     }
-    let datasets = selection.datasets.clone();
-    let mut chunk = reader.offload.run(move || render(&invoices, &datasets)).await?;
-    (chunk.totals.customers, chunk.totals.open) = (1, u64::from(!is_closed));
 
-    if selection.datasets.contains(&Dataset::Usage) {
-        let rows = match usage {
-            Some(usage) => {
-                usage.into_iter().map(|own| plain::usage(&customer, cycle, own)).collect::<Result<_, _>>()?
-            }
-            None => usage_of(&reader.client, &customer, cycle).await?,
-        };
-        chunk.pieces.push((Dataset::Usage, Piece::Rows(rows)));
-    }
-    Ok(chunk)
+    let row = |counter| plain::usage(&customer, cycle, counter);
+    let usage = match usage {
+        _ if !selection.datasets.contains(&Dataset::Usage) => None,
+        Some(counters) => Some(counters.into_iter().map(row).collect::<Result<_, _>>()?),
+        None => Some(usage_of(&reader.client, &customer, cycle).await?),
+    };
+    Ok(CustomerExport {
+        invoices,
+        usage,
+        totals: Totals { customers: 1, open: (!is_closed).into(), ..Totals::default() },
+    })
 }
 
 async fn usage_of(client: &Client, customer: &AccountId, cycle: CycleId) -> Result<Vec<Row>, Error> {
@@ -200,6 +256,10 @@ async fn usage_of(client: &Client, customer: &AccountId, cycle: CycleId) -> Resu
 
 /// What one customer's bills of a cycle make of some datasets.
 pub fn render(invoices: &[Invoice], datasets: &[Dataset]) -> Result<Chunk, Error> {
+    render_to(invoices, datasets, None)
+}
+
+fn render_to(invoices: &[Invoice], datasets: &[Dataset], mut sink: Option<DatasetSink<'_>>) -> Result<Chunk, Error> {
     let Chunk { mut pieces, mut totals } = Chunk::default();
     let mut committed = BTreeMap::new();
     for invoice in invoices {
@@ -218,8 +278,17 @@ pub fn render(invoices: &[Invoice], datasets: &[Dataset]) -> Result<Chunk, Error
 
         for dataset in datasets {
             let piece = match dataset {
-                Dataset::CostAndUsage => Piece::Rows(focus::cost_and_usage(invoice, &charges, &clauses)),
-                Dataset::InvoiceDetail => Piece::Rows(focus::invoice_detail(invoice, &charges)),
+                Dataset::CostAndUsage | Dataset::InvoiceDetail => {
+                    let write = |rows: RowSink<'_>| match dataset {
+                        Dataset::CostAndUsage => focus::cost_and_usage(invoice, &charges, &clauses, rows),
+                        _ => focus::invoice_detail(invoice, &charges, rows),
+                    };
+                    if let Some(sink) = &mut sink {
+                        write(&mut |row| sink(*dataset, row));
+                        continue;
+                    }
+                    Piece::Rows(collect_rows(dataset.columns().expect("it is a table"), write))
+                }
                 Dataset::Bills => Piece::Rows(vec![plain::bill(invoice)]),
                 Dataset::Lines => Piece::Rows(plain::lines(invoice)),
                 Dataset::Hledger | Dataset::Beancount => {

@@ -2,7 +2,10 @@
 
 use reckoner_shard::base::money::{Money, Quantity, Rate};
 use reckoner_shard::base::text::is_same_text;
-use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_shard::base::time::Timestamp;
+
+use super::csv_file::{CsvFile, is_formula};
+use super::values::{RowSink, Value};
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,31 +69,49 @@ pub fn csv_header(columns: &[Column]) -> Vec<u8> {
 
 /// Rows as lines of CSV.
 pub fn csv_rows(rows: &[Row]) -> Vec<u8> {
-    let text = |cell: &Cell| match cell {
-        Cell::Null => String::new(),
-        Cell::Text(text) => defused(text),
-        Cell::Decimal(number) => with_point(number.to_string()),
-        Cell::Price(number) => with_point(number.to_string()),
-        Cell::Time(at) => Timestamp(at.0.div_euclid(SECOND) * SECOND).to_string(),
-        Cell::Count(count) => count.to_string(),
-    };
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    for row in rows {
-        writer.write_record(row.cells.iter().map(text)).expect("rows of one dataset are written to memory");
-    }
-    writer.into_inner().expect("memory takes what is written")
+    let mut file = CsvFile::new(Vec::new(), 1 << 12);
+    rows.iter().try_for_each(|row| file.push(Value::of_row(row))).expect("rows of one dataset are written to memory");
+    file.writer.into_inner().expect("memory takes what is written")
 }
 
 /// A spreadsheet runs a cell that begins like a formula, and callers choose names.
 pub fn defused(cell: &str) -> String {
-    let is_number = cell.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let is_formula = cell.starts_with(['=', '+', '-', '@']) && !is_number;
-    if is_formula { format!("'{cell}") } else { cell.to_owned() }
+    if is_formula(cell) { format!("'{cell}") } else { cell.to_owned() }
 }
 
-/// Readers that guess a column's type from its first rows must not take it for whole numbers.
-fn with_point(number: String) -> String {
-    if number.contains('.') { number } else { number + ".0" }
+/// The rows that `write` gives to its sink, with texts of their own.
+pub(super) fn collect_rows(columns: &'static [Column], write: impl FnOnce(RowSink<'_>)) -> Vec<Row> {
+    let mut rows = Vec::new();
+    write(&mut |values| {
+        let mut row = Row::new(columns);
+        row.cells.iter_mut().zip(values).for_each(|(cell, value)| *cell = value.to_cell());
+        rows.push(row);
+    });
+    rows
+}
+
+impl<'a> Value<'a> {
+    pub(super) fn of_row(row: &'a Row) -> impl Iterator<Item = Value<'a>> {
+        row.cells.iter().map(|cell| match cell {
+            Cell::Null => Value::Null,
+            Cell::Text(text) => Value::Text(text),
+            Cell::Decimal(number) => Value::Decimal(*number),
+            Cell::Price(number) => Value::Price(*number),
+            Cell::Time(at) => Value::Time(*at),
+            Cell::Count(count) => Value::Count(*count),
+        })
+    }
+
+    fn to_cell(self) -> Cell {
+        match self {
+            Value::Null => Cell::Null,
+            Value::Text(text) => Cell::Text(text.to_owned()),
+            Value::Decimal(number) => Cell::Decimal(number),
+            Value::Price(number) => Cell::Price(number),
+            Value::Time(at) => Cell::Time(at),
+            Value::Count(count) => Cell::Count(count),
+        }
+    }
 }
 
 impl From<String> for Cell {

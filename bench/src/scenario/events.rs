@@ -130,6 +130,8 @@ pub async fn run(options: &Options) -> Result<()> {
     let duplicates = json!({ "duplicate": options.batch });
     measure(&nodes, 1, 1, &|_| workload.request(0, 0), &duplicates).await.context("the first batch, sent again")?;
     measure(&nodes, 1, 1, &|_| workload.request(0, 1), &expected).await.context("late events")?;
+    // A follower may answer, and it applies a moment after its leader.
+    tokio::time::sleep(Duration::from_millis(200)).await;
     let counted: u64 = client.status().await?.shards.iter().map(|shard| shard.records).sum();
     ensure!(counted == events + options.batch, "{} events were sent and {counted} are counted", events + options.batch);
     println!("{report}");

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt::Write as _;
+use std::hint::black_box;
 
 use bytes::Bytes;
 use parquet::errors::Result;
@@ -10,8 +11,7 @@ use parquet::file::writer::SerializedFileWriter;
 use reckoner_shard::base::money::SCALE;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
-use serde::de::IgnoredAny;
-use serde::{Serialize as _, Serializer as _};
+use serde::Serializer as _;
 
 use super::schema::{COLUMNS, Column, SCHEMA, SETTINGS};
 use super::write::ColumnBuffer;
@@ -20,6 +20,8 @@ use super::write::ColumnBuffer;
 const FOOTER_ROWS: usize = 75;
 /// Smaller groups compress badly.
 const GROUP_ROWS_MIN: usize = 1_024;
+/// Rows whose memory is read together.
+const ROWS_AHEAD: usize = 32;
 /// The smallest number with more than 38 digits.
 const DECIMAL_END: u128 = 10_u128.pow(38);
 
@@ -54,13 +56,29 @@ fn write_file(records: &[ArchiveRecord<'_>], mut rows: &[&ArchiveRow<'_>]) -> Re
     let mut buffers = GroupBuffer::default();
     while !rows.is_empty() {
         let (group, rest) = rows.split_at(group_length(rows, group_rows));
-        group.iter().for_each(|row| buffers.push(&records[row.record as usize], row));
+        for rows in group.chunks(ROWS_AHEAD) {
+            read_ahead(records, rows);
+            rows.iter().for_each(|row| buffers.push(&records[row.record as usize], row));
+        }
         let mut group = writer.next_row_group()?;
         buffers.columns.iter_mut().try_for_each(|column| column.write(&mut group))?;
         group.close()?;
         rows = rest;
     }
     writer.into_inner().map(Bytes::from)
+}
+
+/// Sorted rows are scattered in memory. Reading one level of several rows at a time lets their cache misses overlap.
+fn read_ahead(records: &[ArchiveRecord<'_>], rows: &[&ArchiveRow<'_>]) {
+    let of_rows = || rows.iter().map(|row| &records[row.record as usize]);
+    black_box(rows.iter().fold(0, |seen, row| seen ^ row.position ^ u64::from(row.record)));
+    for record in of_rows() {
+        black_box((record.quantity, record.start, record.id.len(), record.region.len(), record.properties.len()));
+    }
+    for record in of_rows() {
+        let texts = [record.producer.as_bytes(), record.meter.as_bytes(), record.properties];
+        black_box(texts.map(|text| text.first().zip(text.last()).map(|(first, last)| first ^ last)));
+    }
 }
 
 /// A group ends between two customers if it then keeps at least half of its rows.
@@ -101,7 +119,7 @@ impl GroupBuffer {
             (Column::Id, as_text(record.id).as_bytes()),
             (Column::Corrects, as_text(record.corrects).as_bytes()),
             (Column::Attributes, &self.attributes),
-            (Column::Properties, &as_object(record.properties)),
+            (Column::Properties, as_text(record.properties).as_bytes()),
         ] {
             columns[column as usize].push_bytes(Some(text).filter(|text| !text.is_empty()));
         }
@@ -146,24 +164,4 @@ fn as_text(bytes: &[u8]) -> Cow<'_, str> {
         chunk.invalid().iter().for_each(|byte| write!(text, "\\x{byte:02x}").expect("a string takes any text"));
     }
     text.into()
-}
-
-/// A packed batch can carry any bytes as properties, and one that is not JSON would fail a query of all rows. Such
-/// bytes become the text of the property `_invalid`.
-fn as_object(properties: &[u8]) -> Cow<'_, [u8]> {
-    if properties.is_empty() || str::from_utf8(properties).is_ok_and(is_object) {
-        return properties.into();
-    }
-    let mut object = b"{\"_invalid\":".to_vec();
-    as_text(properties).serialize(&mut serde_json::Serializer::new(&mut object)).expect("texts are valid JSON");
-    object.push(b'}');
-    object.into()
-}
-
-fn is_object(text: &str) -> bool {
-    // Only a full parse finds an escape that is half of a surrogate pair.
-    if memchr::memchr(b'\\', text.as_bytes()).is_some() && (text.contains("\\ud") || text.contains("\\uD")) {
-        return serde_json::from_str(text).is_ok_and(|value: serde_json::Value| value.is_object());
-    }
-    text.trim_ascii_start().starts_with('{') && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }

@@ -82,5 +82,9 @@ pub(super) static SETTINGS: LazyLock<WriterPropertiesPtr> = LazyLock::new(|| {
     {
         settings = settings.set_column_dictionary_enabled(name.into(), true);
     }
+    // These take a few bits a row, and each compressed column of a row group needs a new compressor.
+    for name in ["service", "usage_type", "operation", "region", "producer", "meter"] {
+        settings = settings.set_column_compression(name.into(), Compression::UNCOMPRESSED);
+    }
     Arc::new(settings.set_column_encoding("position".into(), Encoding::DELTA_BINARY_PACKED).build())
 });

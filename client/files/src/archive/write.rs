@@ -1,10 +1,13 @@
 //! Collects the values of one column of a row group, and writes them.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{ByteArray, FixedLenByteArray};
 use parquet::errors::Result;
 use parquet::file::writer::SerializedRowGroupWriter;
+
+/// An empty text at a readable address. `memcmp` is very slow for one at a dangling address on some processors.
+const NO_BYTES: &[u8] = b" ".split_at(0).0;
 
 /// Texts and decimals share one buffer, so a value costs no allocation.
 #[derive(Default)]
@@ -38,7 +41,10 @@ impl ColumnBuffer {
         let mut column = group.next_column()?.expect("the schema has a field for each column");
         // The writer ignores the levels of a required column.
         let (mut rest, levels) = (self.bytes.split().freeze(), Some(&self.levels[..]));
-        let values = self.lengths.drain(..).map(|length| ByteArray::from(rest.split_to(length)));
+        let values = self.lengths.drain(..).map(|length| match length {
+            0 => ByteArray::from(Bytes::from_static(NO_BYTES)),
+            _ => ByteArray::from(rest.split_to(length)),
+        });
         match column.untyped() {
             ColumnWriter::ByteArrayColumnWriter(writer) => writer.write_batch(&Vec::from_iter(values), levels, None),
             ColumnWriter::FixedLenByteArrayColumnWriter(writer) => {

@@ -62,7 +62,8 @@ async fn publish_next(context: &Arc<Context>, shard: &Shard) -> Result<(), Strin
 
     let _room = context.usage_archive.block_room.acquire_many(file.blocks.len() as u32).await;
     let (blocks, lost_rows) = read_blocks(context, &file).await?;
-    let parquet_files = workers::run(context.workers.as_ref(), move || encode_blocks(&blocks)).await;
+    let rows = file.blocks.iter().map(|block| block.rows as usize).sum();
+    let parquet_files = workers::run(context.workers.as_ref(), move || encode_blocks(&blocks, rows)).await;
     for (cycle, bytes) in parquet_files.map_err(|lost| lost.to_string())?? {
         let name =
             FileName { cycle, cluster: context.cluster, shard: shard.id(), number: file.number, slots: file.slots };
@@ -121,8 +122,8 @@ async fn read_blocks(context: &Arc<Context>, file: &ArchiveFile) -> Result<(Vec<
     Ok((blocks, lost_rows))
 }
 
-fn encode_blocks(blocks: &[Bytes]) -> Result<Vec<(CycleId, Bytes)>, String> {
-    let mut rows = ArchiveRows::default();
+fn encode_blocks(blocks: &[Bytes], count: usize) -> Result<Vec<(CycleId, Bytes)>, String> {
+    let mut rows = ArchiveRows { records: Vec::with_capacity(count), rows: Vec::with_capacity(count) };
     blocks.iter().try_for_each(|block| rows.read(block))?;
     Ok(encode(&rows))
 }

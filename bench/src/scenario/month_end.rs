@@ -222,8 +222,7 @@ async fn check_receivables(client: &Client, expected: &[(&str, ExpectedReceivabl
         ensure!(found.invoices == *invoices, "{} invoices are open in {currency}, not {invoices}", found.invoices);
         ensure!((open - cents).abs() <= *slack, "{open} cents are open in {currency}, not {cents}");
     }
-    let mut request = ListOpenInvoicesRequest::default();
-    request.page_size = 10_000;
+    let request = ListOpenInvoicesRequest { page_size: 10_000, ..Default::default() };
     let page = client.list_open_invoices(request).await?.invoices;
     let numbers: BTreeSet<&str> = page.iter().map(|invoice| invoice.invoice_number.as_str()).collect();
     ensure!(numbers.len() == page.len() && !numbers.contains(""), "not every invoice has a number of its own");

@@ -60,8 +60,12 @@ pub struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
+        // An instrumented node writes its profile only when it exits normally.
+        let is_stopping = std::env::var_os("LLVM_PROFILE_FILE").is_some() && self.tell(libc::SIGTERM).is_ok();
+        if !is_stopping {
+            // It may have ended by itself.
+            let _ = self.child.kill();
+        }
         let _ = self.child.wait();
     }
 }

@@ -216,6 +216,7 @@ async fn serve(world: World, victim: Victim, node: u64) -> turmoil::Result {
         seed: Some(world.seed.wrapping_mul(1_000_003) ^ start << 32 ^ node),
     });
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
+    host.meet((1..=world.nodes).filter(|id| *id != node).map(|id| (NodeId(id), name(id))).collect());
     victim.doubt(&host).await;
 
     // The node holds a replica of every group and shares its tallies with the checks.

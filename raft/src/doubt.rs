@@ -20,7 +20,7 @@ use crate::net::transport::Lane;
 use crate::offline;
 use crate::store::journal::{self, Change, Journal};
 use crate::store::log::LOST_END;
-use crate::types::{GroupId, NodeId, Vote};
+use crate::types::{GroupId, LogId, NodeId, Vote};
 use crate::wire::proto::peer_reply::Answer;
 use crate::wire::proto::peer_request::Call;
 use crate::wire::{self, proto};
@@ -29,6 +29,8 @@ use crate::wire::{self, proto};
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for a peer to say where its log ends.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+type LogEnds = BTreeMap<NodeId, proto::LogEnd>;
 
 impl Host {
     /// Marks every group of this node as one that may lack a part of its log, or all of it. Before any is opened.
@@ -117,7 +119,7 @@ impl Host {
             // Nothing is left, not even who the voters are.
             let met = self.inner.caller.met.lock().clone();
             let told = self.ask_ends(group.id(), &met).await;
-            let known = told.into_iter().flatten().flat_map(|end| end.voters);
+            let known = told.into_values().flat_map(|end| end.voters);
             voters = known.map(|member| (NodeId(member.node), member.address)).collect();
         }
         if let Some(founders) = founders.filter(|_| voters.is_empty()) {
@@ -128,11 +130,18 @@ impl Host {
         if voters.is_empty() && !is_alone {
             return false;
         }
-        let ends: Option<Vec<proto::LogEnd>> = self.ask_ends(group.id(), &voters).await.into_iter().collect();
-        let Some(ends) = ends else { return false };
+        let mut ends = self.ask_ends(group.id(), &voters).await;
+        if ends.len() < voters.len() {
+            return false;
+        }
+
+        // The membership may have changed in the part of the log that was lost.
+        let mut added = newest_voters(&ends);
+        added.retain(|node, _| *node != self.node() && !ends.contains_key(node));
+        ends.extend(self.ask_ends(group.id(), &added).await);
 
         // Whoever asked for its vote before it was lost must not be betrayed: it follows whoever is newest.
-        let votes = ends.iter().filter_map(|end| end.vote.as_ref()).map(wire::vote_in);
+        let votes = ends.values().filter_map(|end| end.vote.as_ref()).map(wire::vote_in);
         let newest = votes.max_by_key(|vote| (vote.leader_id.term, vote.committed));
         if let Some(vote) = newest {
             let mut call = VoteRequest::new(Vote { committed: false, ..vote }, Some(LOST_END));
@@ -142,7 +151,7 @@ impl Host {
                 return false;
             }
         }
-        let end = ends.iter().filter_map(|end| end.last.as_ref()).map(wire::position_in).max();
+        let end = committed_bound(self.node(), &ends);
         match group.end_doubt(end).await {
             Ok(()) => {
                 tracing::info!(group = %group.id(), ?end, "the replica has rejoined its Raft group");
@@ -156,8 +165,9 @@ impl Host {
     }
 
     /// Nothing for a node that does not answer.
-    async fn ask_ends(&self, group: GroupId, nodes: &BTreeMap<NodeId, String>) -> Vec<Option<proto::LogEnd>> {
-        join_all(nodes.iter().map(|(node, address)| self.ask_end(group, *node, address))).await
+    async fn ask_ends(&self, group: GroupId, nodes: &BTreeMap<NodeId, String>) -> LogEnds {
+        let ends = join_all(nodes.iter().map(|(node, address)| self.ask_end(group, *node, address))).await;
+        nodes.keys().zip(ends).filter_map(|(node, end)| Some((*node, end?))).collect()
     }
 
     async fn ask_end(&self, group: GroupId, node: NodeId, address: &str) -> Option<proto::LogEnd> {
@@ -201,7 +211,58 @@ pub(crate) fn stored_end(group: GroupId, journal: &dyn Journal) -> io::Result<Op
     Ok(Some(proto::LogEnd { vote, last: last.or(purged.transpose()?), voters: Vec::new() }))
 }
 
+/// A position that no committed entry follows, given the logs of the other replicas.
+///
+/// A majority of the newest membership holds every committed entry, so its voters suffice once all have answered.
+/// A learner may have more. It cannot be elected, so waiting for its entries could leave the group without a leader.
+fn committed_bound(own: NodeId, ends: &LogEnds) -> Option<LogId> {
+    let voters = newest_voters(ends);
+    let of_voters: Option<Vec<_>> = voters.keys().filter(|node| **node != own).map(|node| ends.get(node)).collect();
+    let relevant = of_voters.filter(|ends| !ends.is_empty()).unwrap_or_else(|| ends.values().collect());
+    relevant.into_iter().filter_map(last_of).max()
+}
+
+/// The voters according to the most advanced log.
+fn newest_voters(ends: &LogEnds) -> BTreeMap<NodeId, String> {
+    let voters = ends.values().max_by_key(|end| last_of(end)).into_iter().flat_map(|end| &end.voters);
+    voters.map(|member| (NodeId(member.node), member.address.clone())).collect()
+}
+
+fn last_of(end: &proto::LogEnd) -> Option<LogId> {
+    end.last.as_ref().map(wire::position_in)
+}
+
 fn voters_of(status: &Status) -> BTreeMap<NodeId, String> {
     let known = status.addresses.iter().filter(|(node, _)| status.voters.contains(node));
     known.map(|(node, address)| (*node, address.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::LeaderTerm;
+
+    /// The bound for node 1, from each other node's number, last index and voters.
+    fn bound(logs: &[(u64, u64, &[u64])]) -> Option<u64> {
+        let ends = logs.iter().map(|(node, index, voters)| {
+            let last = Some(wire::position_out(&LogId { leader_id: LeaderTerm { term: 1 }, index: *index }));
+            let voters = voters.iter().map(|node| proto::Member { node: *node, address: String::new() }).collect();
+            (NodeId(*node), proto::LogEnd { vote: None, last, voters })
+        });
+        committed_bound(NodeId(1), &ends.collect()).map(|end| end.index)
+    }
+
+    #[test]
+    fn entries_that_only_a_learner_has_are_not_awaited() {
+        assert_eq!(bound(&[(2, 7, &[1, 2]), (3, 9, &[1, 2])]), Some(7));
+        assert_eq!(bound(&[(2, 7, &[1, 2, 3]), (3, 9, &[1, 2])]), Some(7));
+    }
+
+    #[test]
+    fn entries_that_may_be_committed_are_awaited() {
+        assert_eq!(bound(&[(2, 7, &[1, 2]), (3, 9, &[1, 2, 3])]), Some(9), "node 3 became a voter");
+        assert_eq!(bound(&[(2, 7, &[1, 2, 4]), (3, 9, &[1, 2, 4])]), Some(9), "node 4 has not answered");
+        assert_eq!(bound(&[(2, 7, &[1]), (3, 9, &[1])]), Some(9), "node 1 committed alone");
+        assert_eq!(bound(&[(2, 7, &[1, 2]), (3, 9, &[])]), Some(9), "a closed replica names no voters");
+    }
 }

@@ -69,6 +69,8 @@ const FOUND: &[(u64, &str, &str)] = &[
     (46, "--layer nodes", "a node that waits for its cluster answered clients that it never heard of usage"),
     (71, "--layer nodes", "a replica was dropped by a confirmation from before the map changed its mind twice"),
     (95, "--layer nodes", "a node that had just joined denied that there are other nodes"),
+    (1145, "--layer groups", "a voter with an older disk withheld its vote for entries that only a learner had"),
+    (1411, "--layer groups", "a replica that had lost its whole log had no other node to ask"),
 ];
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use reckoner_node::base::clock::{Clock, SystemClock};
+use reckoner_server::base::clock::{Clock, SystemClock};
 use reckoner_shard::base::time::Timestamp;
 
 /// How often a node reads the file.

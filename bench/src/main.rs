@@ -249,7 +249,7 @@ enum Scenario {
 }
 
 fn main() -> Result<()> {
-    reckoner_node::base::workers::runtime()?.block_on(start())
+    reckoner_server::base::workers::runtime()?.block_on(start())
 }
 
 async fn start() -> Result<()> {

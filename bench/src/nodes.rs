@@ -7,12 +7,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use reckoner_client::client::Client;
-use reckoner_node::base::config::Config;
-use reckoner_node::base::datadir::DataDir;
-use reckoner_node::local;
-use reckoner_node::node::Node;
-use reckoner_node::start::environment::Environment;
+use reckoner_sdk::client::Client;
+use reckoner_server::base::config::Config;
+use reckoner_server::base::datadir::DataDir;
+use reckoner_server::local;
+use reckoner_server::node::Node;
+use reckoner_server::start::environment::Environment;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -27,7 +27,7 @@ pub const RETURN_MAX: Duration = Duration::from_secs(900);
 /// Runs a node until it is killed or told to stop by a signal. The first line on standard output names its address;
 /// what `RECKONER_LOG` asks for goes to standard error.
 pub async fn serve(folder: &Path, listen: &str, join: Vec<String>, payment_provider: Option<String>) -> Result<()> {
-    reckoner_node::base::logging::start("error");
+    reckoner_server::base::logging::start("error");
     let config =
         Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, payment_provider, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
@@ -35,7 +35,7 @@ pub async fn serve(folder: &Path, listen: &str, join: Vec<String>, payment_provi
         None => Node::open(config, local::secret()).await?,
         Some(clock) => {
             let (data, listener) =
-                (DataDir::open(folder)?, reckoner_node::node::listen(&config, &local::secret()).await?);
+                (DataDir::open(folder)?, reckoner_server::node::listen(&config, &local::secret()).await?);
             Node::open_in(config, local::secret(), data, listener, |environment| Environment { clock, ..environment })
                 .await?
         }

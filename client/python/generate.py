@@ -23,14 +23,6 @@ from typing import Any
 from .values import decode, paginate
 '''
 
-# These replies have grown since a release, whose nodes send only the listed fields.
-RELEASED_FIELDS = {
-    "AllowanceReply": ["cycle", "allowances"],
-    "ListSubscriptionsReply": ["phases"],
-    "Token": ["id", "name", "created_by"],
-    "UnpricedUsage": ["account", "meter", "service", "usage_type", "operation", "region", "quantity", "reason"],
-}
-
 
 def name_of(text):
     return text + "_" if keyword.iskeyword(text) else text
@@ -53,7 +45,7 @@ def docstring(text, indent):
 def dataclass_of(name, schema):
     lines = ["@dataclass(frozen=True, kw_only=True)", f"class {name}:", docstring(schema["description"], " " * 4), ""]
     for field, own in schema["properties"].items():
-        absent = "" if field in RELEASED_FIELDS.get(name, schema["required"]) else " | None = None"
+        absent = "" if field in schema["required"] else " | None = None"
         lines.append(f"    {name_of(field)}: {type_of(own)}{absent}")
     return "\n".join(lines)
 

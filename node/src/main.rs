@@ -10,17 +10,17 @@ use std::time::Duration;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use reckoner_cli::output::Out;
 use reckoner_cli::{self as cli, Exit, Globals};
-use reckoner_node::base::clock::{Clock as _, SystemClock};
-use reckoner_node::base::config::{Config, Flags};
-use reckoner_node::base::datadir::DataDirError;
-use reckoner_node::base::{logging, memory};
 use reckoner_node::doctor;
-use reckoner_node::node::{Node, StartError};
-use reckoner_node::offline::command::{self, NodeCommand};
-use reckoner_node::outside::sandbox::{self, SandboxArguments};
-use reckoner_node::routing::identity_check::Fenced;
-use reckoner_node::start::joining::JoinError;
+use reckoner_node::offline::{self, NodeCommand};
 use reckoner_sdk::task;
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::base::config::{Config, Flags};
+use reckoner_server::base::datadir::DataDirError;
+use reckoner_server::base::{logging, memory};
+use reckoner_server::node::{Node, StartError};
+use reckoner_server::outside::sandbox::{self, SandboxArguments};
+use reckoner_server::routing::identity_check::Fenced;
+use reckoner_server::start::joining::JoinError;
 use reckoner_shard::base::time::SECOND;
 use sd_notify::NotifyState;
 use tokio::time::Instant;
@@ -37,7 +37,8 @@ const READY_INTERVAL: Duration = Duration::from_secs(5);
 /// Logs are for whoever runs the node: standard error, warnings and the node's own words unless RECKONER_LOG says more.
 /// The log's engine warns of corruption after each kill, when all it cuts off is a write that nobody was answered;
 /// damage is looked for before it opens (`raft/src/store/tail.rs`).
-const LOG_DEFAULT: &str = "warn,reckoner_node=info,reckoner_raft=info,openraft=error,raft_engine=error";
+const LOG_DEFAULT: &str =
+    "warn,reckoner_node=info,reckoner_server=info,reckoner_raft=info,openraft=error,raft_engine=error";
 
 /// Meter usage, issue bills and collect payments with Reckoner, a usage-based billing engine.
 #[derive(Parser)]
@@ -149,7 +150,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(exit) => return exit.into(),
     };
-    let runtime = match reckoner_node::base::workers::runtime() {
+    let runtime = match reckoner_server::base::workers::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("reckoner: cannot start the async runtime: {error}");
@@ -160,7 +161,7 @@ fn main() -> ExitCode {
         Verb::Demo { stay, customers, listen } => runtime.block_on(demo(stay.then_some(customers), listen)),
         Verb::Serve(flags) => runtime.block_on(serve(flags, &arguments.globals)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
-        Verb::Node(command) => command::run(command, &arguments.globals).into(),
+        Verb::Node(command) => offline::run(command, &arguments.globals).into(),
         Verb::Doctor(serve) => {
             let (file, flags) = serve.parts(&arguments.globals);
             runtime.block_on(doctor::run(file.as_deref(), flags, &Out::new(arguments.globals.output))).into()

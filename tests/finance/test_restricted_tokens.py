@@ -23,10 +23,3 @@ class AccountNamesTest(ClockTest):
         # An account that the customer already has stays, whatever its name.
         self.request("PUT /v1/customers/acme", {"accounts": [{"id": "123456"}, {"id": "acme-web"}]})
         self.node.run("customers create globex")
-
-    def test_a_setting_allows_any_unused_name(self) -> None:
-        self.node.stop(self.process)
-        self.node.environment["RECKONER_NODE_TOKENS_NAME_ANY_ACCOUNT"] = "true"
-        self.node.serve("data", flags="--test-clock 2026-01-15T09:00:00Z")
-        self.restrict()
-        self.assertEqual(self.add("globex"), 201)

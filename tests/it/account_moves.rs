@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::client::Client;
-use reckoner_client::proto;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::AnsweredRecords;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::id::{AccountId, ProducerId, ShardId};
 use reckoner_shard::base::time::Timestamp;

@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use reckoner_client::backup::check::Backup;
-use reckoner_client::backup::layout::{MANIFEST, Manifest, UNFINISHED};
-use reckoner_client::backup::take::{BackupEvent, take};
-use reckoner_client::client::Client;
-use reckoner_node::base::config::Config;
-use reckoner_node::local::{self, LocalCluster, LocalConfig};
-use reckoner_node::node::Node;
-use reckoner_node::offline::restore::restore;
+use reckoner_files::backup::check::Backup;
+use reckoner_files::backup::layout::{MANIFEST, Manifest, UNFINISHED};
+use reckoner_files::backup::take::{BackupEvent, take};
+use reckoner_sdk::client::Client;
+use reckoner_server::base::config::Config;
+use reckoner_server::local::{self, LocalCluster, LocalConfig};
+use reckoner_server::node::Node;
+use reckoner_server::offline::restore::restore;
 use reckoner_tests::roots::{Pusher, apply, bills, close, counted, estimates, expected, hierarchy, set_up};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ async fn nodes_stable(client: &Client, nodes: usize) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
-        let in_place = |shard: &reckoner_client::proto::ShardStatus| !shard.moving && shard.replicas.len() == nodes;
+        let in_place = |shard: &reckoner_sdk::proto::ShardStatus| !shard.moving && shard.replicas.len() == nodes;
         if status.health == "healthy" && status.nodes.len() == nodes && status.shards.iter().all(in_place) {
             return Ok(());
         }

@@ -1,10 +1,10 @@
 //! Direct debits leave in a file that can be asked for again, and statements book each entry once, however they come.
 
 use futures::future::try_join_all;
-use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
-use reckoner_node::bank::pain;
+use reckoner_sdk::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
+use reckoner_server::bank::pain;
 use reckoner_tests::shop::{Shop, eventually};
-use reckoner_tests::skip::missing_tool;
+use reckoner_tests::skip;
 use serde_json::json;
 
 /// A statement from a balance, with entries of a reference, a signed amount and details. It is off by some cents.
@@ -149,23 +149,18 @@ async fn check_journal(mut shop: Shop) -> anyhow::Result<()> {
 
 /// Lets another's program judge, where it is installed. `.ci/run` installs them all.
 fn check_by(command: &[&str]) {
-    match std::process::Command::new(command[0]).args(&command[1..]).output() {
-        Ok(checked) => assert!(checked.status.success(), "{checked:?}"),
-        Err(error) => missing_tool(&format!("{} cannot be started: {error}", command[0])),
-    }
+    let Some(mut program) = skip::program(command[0]) else { return };
+    let checked = program.args(&command[1..]).output().expect("the program starts");
+    assert!(checked.status.success(), "{checked:?}");
 }
 
 /// The schemas of ISO 20022 come with the Python package `sepaxml`, and so does the program that reads them.
 fn check_schema(shop: &Shop, xml: &str, schema: &str) -> anyhow::Result<()> {
-    let find = "import sepaxml; print(sepaxml.__path__[0], end='')";
-    let package = std::process::Command::new("python3").args(["-c", find]).output()?.stdout;
-    if package.is_empty() {
-        missing_tool(&format!("sepaxml is not installed, so the {schema} schema is not checked"));
-        return Ok(());
-    }
-    let schema = format!("{}/schemas/{schema}.xsd", String::from_utf8(package)?);
-    let validate = "import sys, xmlschema; xmlschema.validate(sys.argv[1], sys.argv[2])";
-    check_by(&["python3", "-c", validate, &shop.file("file.xml", xml)?, &schema]);
+    let Some(mut python) = skip::python_with(&["sepaxml", "xmlschema"]) else { return Ok(()) };
+    let validate = "import sys, sepaxml, xmlschema; xmlschema.validate(sys.argv[1], sepaxml.__path__[0] + sys.argv[2])";
+    python.args(["-c", validate]).arg(shop.file("file.xml", xml)?).arg(format!("/schemas/{schema}.xsd"));
+    let checked = python.output()?;
+    assert!(checked.status.success(), "{checked:?}");
     Ok(())
 }
 

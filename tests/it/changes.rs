@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use reckoner_node::base::injected_bug::InjectedBug;
-use reckoner_node::local::{LocalCluster, LocalConfig};
-use reckoner_node::peers::blobs;
-use reckoner_node::routing::shard_client;
-use reckoner_node::start::environment::Environment;
-use reckoner_node::tables::command::{self as meta, Register};
+use reckoner_server::base::injected_bug::InjectedBug;
+use reckoner_server::local::{LocalCluster, LocalConfig};
+use reckoner_server::peers::blobs;
+use reckoner_server::routing::shard_client;
+use reckoner_server::start::environment::Environment;
+use reckoner_server::tables::command::{self as meta, Register};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::state::MACHINE_VERSION;

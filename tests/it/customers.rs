@@ -1,8 +1,8 @@
 //! Profiles, shared terms, grants, meter versions and end dates survive resharding on three nodes.
 
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::SearchCustomersRequest;
-use reckoner_client::task::Offload;
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_sdk::proto::SearchCustomersRequest;
+use reckoner_sdk::task::Offload;
 use reckoner_tests::shop::Shop;
 use serde_json::json;
 

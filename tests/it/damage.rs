@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_tests::push::{CYCLE, Producer, ROOT, counted, set_up, units_through};
 
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{ShardCheck, StatusReply};
-use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_raft::types::{GroupId, NodeId};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{ShardCheck, StatusReply};
+use reckoner_server::base::config::Config;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::placement::slot_of;
 use reckoner_tests::cluster_bugs::ClusterBug;

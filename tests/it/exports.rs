@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::cli::Exit;
-use reckoner_client::files::bundle::Bundle;
-use reckoner_node::base::clock::ManualClock;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_cli::Exit;
+use reckoner_files::bundle::Bundle;
+use reckoner_server::base::clock::ManualClock;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::money::Money;
 use reckoner_tests::cli::reckoner;

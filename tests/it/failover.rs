@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_server::base::config::Config;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_tests::push::{Producer, ROOT, counted, set_up, units_through};

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use reckoner_client::proto::SetNodeRequest;
-use reckoner_node::base::config::Config;
-use reckoner_node::local::{self, LocalCluster, LocalConfig};
-use reckoner_node::node::{Node, StartError};
 use reckoner_raft::types::NodeId;
+use reckoner_sdk::proto::SetNodeRequest;
+use reckoner_server::base::config::Config;
+use reckoner_server::local::{self, LocalCluster, LocalConfig};
+use reckoner_server::node::{Node, StartError};
 use reckoner_tests::push::{Producer, counted, set_up, units_through};
 
 const PATIENCE: Duration = Duration::from_secs(60);

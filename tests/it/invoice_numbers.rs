@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::{BillSummary, FindNumberRequest, ListNumberSeriesRequest};
-use reckoner_client::task::Offload;
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_sdk::proto::{BillSummary, FindNumberRequest, ListNumberSeriesRequest};
+use reckoner_sdk::task::Offload;
 use reckoner_tests::push::document;
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::{Value, json};
@@ -129,7 +129,7 @@ async fn catalogues_share_a_series_and_transfers_cite_its_numbers() -> anyhow::R
     for (customer, balance) in [("a", "6.00"), ("b", "0.00"), ("c", "0.00"), ("d", "40.00")] {
         assert_eq!(shop.payer(customer).await?.balances[0].balance, balance, "{customer}");
     }
-    let request = reckoner_client::proto::ItemsRequest { customer: "d".into(), items: vec![d], ..Default::default() };
+    let request = reckoner_sdk::proto::ItemsRequest { customer: "d".into(), items: vec![d], ..Default::default() };
     shop.client.write_off(request).await?;
     assert_eq!(shop.payer("d").await?.balances[0].balance, "0.00");
     Ok(())

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use reckoner_client::client::{Client, ClientConfig};
-use reckoner_node::local;
+use reckoner_sdk::client::{Client, ClientConfig};
+use reckoner_server::local;
 use reckoner_tests::push::{Producer, counted, set_up, units_through};
 
 /// Kills of one push.

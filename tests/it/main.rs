@@ -18,7 +18,6 @@ mod off_cycle;
 mod papers;
 mod payments;
 mod processes;
-mod public_paths;
 mod record_ids;
 mod reports;
 mod resharding;

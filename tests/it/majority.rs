@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use reckoner_client::client::Client;
-use reckoner_node::base::config::Config;
-use reckoner_node::local::{self, LocalCluster, LocalConfig};
-use reckoner_node::node::Node;
-use reckoner_node::offline::recover::{examine, recover};
+use reckoner_sdk::client::Client;
+use reckoner_server::base::config::Config;
+use reckoner_server::local::{self, LocalCluster, LocalConfig};
+use reckoner_server::node::Node;
+use reckoner_server::offline::recover::{examine, recover};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, bills, close, counted, estimates, expected, set_up};
@@ -29,7 +29,7 @@ async fn until_stable(client: &Client, nodes: usize) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
-        let in_place = |shard: &reckoner_client::proto::ShardStatus| !shard.moving && shard.replicas.len() == nodes;
+        let in_place = |shard: &reckoner_sdk::proto::ShardStatus| !shard.moving && shard.replicas.len() == nodes;
         if status.health == "healthy" && status.nodes.len() == nodes && status.shards.iter().all(in_place) {
             return Ok(());
         }
@@ -79,7 +79,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     assert_eq!(report.groups.iter().map(|group| group.shard).collect::<Vec<_>>(), [0, 1, 2]);
     assert!(report.groups.iter().all(|group| group.voters == [1, 2, 3] && group.votes && group.last_index > 3));
     assert_eq!((&report.others[..], &report.missing[..], report.changes), (&[2, 3][..], &[][..], true));
-    let marks = |report: &reckoner_node::offline::recover::Report| {
+    let marks = |report: &reckoner_server::offline::recover::Report| {
         report.groups.iter().map(|group| (group.last_term, group.last_index)).collect::<Vec<_>>()
     };
     assert_eq!(marks(&examine(&one)?), marks(&report));

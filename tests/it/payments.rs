@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{ListEventsRequest, ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
-use reckoner_node::bank::pain::{self, BankOrder, Creditor, FileKind};
-use reckoner_node::outside::provider::{Answer, Outcome};
-use reckoner_node::outside::sandbox::{Faults, Sandbox};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{ListEventsRequest, ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
+use reckoner_server::bank::pain::{self, BankOrder, Creditor, FileKind};
+use reckoner_server::outside::provider::{Answer, Outcome};
+use reckoner_server::outside::sandbox::{Faults, Sandbox};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, HOUR, MINUTE};

@@ -16,7 +16,5 @@ fn three_processes_keep_their_promises_under_faults() {
     println!("{words}");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{words}{errors}");
-    for (_, why) in errors.lines().filter_map(|line| line.strip_prefix("SKIPPED ")?.split_once(": ")) {
-        reckoner_tests::skip::missing_tool(why);
-    }
+    reckoner_tests::skip::relay(&errors);
 }

@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use futures::TryStreamExt as _;
-use reckoner_client::cli::Exit;
-use reckoner_client::client::Client;
-use reckoner_client::export::dataset::Dataset;
-use reckoner_client::export::run::{Selection, export};
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::{CurrencySummary, CycleSummary, SummaryRequest, TotalEffectRequest};
-use reckoner_client::task::Offload;
-use reckoner_node::base::clock::ManualClock;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_cli::Exit;
+use reckoner_render::export::dataset::Dataset;
+use reckoner_render::export::run::{Selection, export};
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CurrencySummary, CycleSummary, SummaryRequest, TotalEffectRequest};
+use reckoner_sdk::task::Offload;
+use reckoner_server::base::clock::ManualClock;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_tests::cli::reckoner;
 use serde_json::Value;
 

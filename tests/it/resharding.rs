@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use reckoner_client::backup::check::Backup;
-use reckoner_client::backup::take::take;
-use reckoner_client::client::Client;
-use reckoner_client::proto::set_layout_request::Change;
-use reckoner_client::proto::{CustomerRow, ImportRequest, SetLayoutRequest};
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_files::backup::check::Backup;
+use reckoner_files::backup::take::take;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::set_layout_request::Change;
+use reckoner_sdk::proto::{CustomerRow, ImportRequest, SetLayoutRequest};
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, apply, bills, close, counted, expected, hierarchy, root, set_up};

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::client::Client;
-use reckoner_client::proto;
-use reckoner_node::base::clock::ManualClock;
-use reckoner_node::drive::document_sweep::sweep;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto;
+use reckoner_server::base::clock::ManualClock;
+use reckoner_server::drive::admin::document_sweep::sweep;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_tests::push::{CYCLE, Producer, ROOT, counted, set_clocks, set_up, units_through};

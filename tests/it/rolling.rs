@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use reckoner_client::client::Client;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_sdk::client::Client;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, counted, expected, root, roots, set_up};
@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 async fn read(client: &Client, stop: &AtomicBool, reads: &AtomicU64) -> anyhow::Result<()> {
     while !stop.load(Ordering::SeqCst) {
         let root = AccountId::new(&root(reads.load(Ordering::SeqCst)))?;
-        let form = reckoner_client::proto::BillForm::Canonical;
+        let form = reckoner_sdk::proto::BillForm::Canonical;
         client.estimate(&root, None, Some("2024-09".parse()?), form).await.context("a read failed")?;
         reads.fetch_add(1, Ordering::SeqCst);
         tokio::time::sleep(Duration::from_millis(2)).await;

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{ListAccountsRequest, SetNodeRequest};
-use reckoner_node::local::{LocalCluster, LocalConfig};
-use reckoner_node::store::bills::BillStore;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{ListAccountsRequest, SetNodeRequest};
+use reckoner_server::local::{LocalCluster, LocalConfig};
+use reckoner_server::store::bills::BillStore;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_tests::push::{CYCLE, Producer, counted, document, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 use serde_json::json;
@@ -182,7 +182,7 @@ async fn until_stable(client: &Client, nodes: &[u64]) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
-        let there = |shard: &reckoner_client::proto::ShardStatus| {
+        let there = |shard: &reckoner_sdk::proto::ShardStatus| {
             let mut wanted = shard.desired.clone();
             wanted.sort_unstable();
             !shard.moving && wanted == nodes && shard.replicas.len() == nodes.len()

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use reckoner_client::backup::layout::{MANIFEST, Manifest, image_name};
-use reckoner_client::client::Client;
-use reckoner_client::proto::{CreateTokenRequest, GetUsageRequest, Grant, PushRowsRequest, Role, UsageRow};
-use reckoner_client::trust::credentials::Credentials;
+use reckoner_files::backup::layout::{MANIFEST, Manifest, image_name};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CreateTokenRequest, GetUsageRequest, Grant, PushRowsRequest, Role, UsageRow};
+use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;

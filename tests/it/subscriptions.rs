@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::client::Client;
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::{AllowanceRequest, BillForm, RefundRequest, SubscriptionRequest};
-use reckoner_client::task::Offload;
-use reckoner_node::base::clock::ManualClock;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{AllowanceRequest, BillForm, RefundRequest, SubscriptionRequest};
+use reckoner_sdk::task::Offload;
+use reckoner_server::base::clock::ManualClock;
+use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
@@ -45,7 +45,7 @@ async fn a_change_costs_what_its_preview_said() -> anyhow::Result<()> {
 
     for (customer, start, lines, due, month) in CASES {
         let root = AccountId::new(customer)?;
-        let ask = async |request| client.change_subscription(&root, request).await;
+        let ask = async |request| client.change_subscription(request).await;
         let (last, earlier) = lines.split_last().expect("a request");
         for line in [&*format!("start 01 {start}")].iter().chain(earlier) {
             ask(request(customer, line)).await?;
@@ -70,7 +70,7 @@ async fn a_change_costs_what_its_preview_said() -> anyhow::Result<()> {
     let refund =
         RefundRequest { customer, number, amount: "130".into(), reason: "outage".into(), ..Default::default() };
     client.refund(&root, refund).await?;
-    assert_eq!(client.change_subscription(&root, request("time", "end 21")).await?.due, "-10.00");
+    assert_eq!(client.change_subscription(request("time", "end 21")).await?.due, "-10.00");
     assert_eq!(estimate(&client, &root).await?, "-10".parse()?);
 
     // A credit note names the bill that has charged the days which it gives back, and that bill names none.

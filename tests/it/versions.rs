@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
-use reckoner_node::base::config::Config;
-use reckoner_node::base::datadir::DataDirError;
-use reckoner_node::local::{LocalCluster, LocalConfig};
-use reckoner_node::node::StartError;
 use reckoner_raft::formats::NEWEST;
+use reckoner_server::base::config::Config;
+use reckoner_server::base::datadir::DataDirError;
+use reckoner_server::local::{LocalCluster, LocalConfig};
+use reckoner_server::node::StartError;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_tests::push::{Producer, counted, set_up, units_through};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use reckoner_client::proto::{PayerPartRequest, PutEndpointRequest, PutHoldRequest, ReplayRequest};
+use reckoner_sdk::proto::{PayerPartRequest, PutEndpointRequest, PutHoldRequest, ReplayRequest};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::time::{DAY, HOUR};
 use reckoner_tests::shop::{Shop, eventually};

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use serde_json::json;

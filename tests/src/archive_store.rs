@@ -16,9 +16,9 @@ use object_store::{
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use reckoner_client::archive::Archive;
-use reckoner_client::backup::repository::Location;
-use reckoner_node::store::usage_archive::ArchiveConnector;
+use reckoner_files::archive::Archive;
+use reckoner_files::backup::repository::Location;
+use reckoner_server::store::usage_archive::ArchiveConnector;
 use tokio::time::sleep;
 
 use crate::crash::Life;

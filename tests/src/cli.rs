@@ -1,8 +1,8 @@
 //! The command line inside a test: words in, exit code out.
 
 use clap::Parser;
-use reckoner_client::cli::{Command, Exit, Globals, parse_from, run};
-use reckoner_node::local;
+use reckoner_cli::{Command, Exit, Globals, parse_from, run};
+use reckoner_server::local;
 
 #[derive(Parser, Debug)]
 #[command(name = "reckoner")]

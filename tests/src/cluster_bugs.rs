@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use clap::ValueEnum;
-use reckoner_node::base::injected_bug::InjectedBug;
+use reckoner_server::base::injected_bug::InjectedBug;
 
 use crate::recorded_seeds::RecordedSeeds;
 use crate::{failure_cause, soak};

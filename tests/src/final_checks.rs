@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto;
 use reckoner_raft::group::Status;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 
@@ -262,7 +262,7 @@ pub(crate) async fn verify_replicas(world: &World) {
         let mut same = false;
         let mut seen = String::new();
         for look in 0..LOOKS {
-            let applied = |shards: &[reckoner_node::replica::shard::Shard]| -> Vec<Option<u64>> {
+            let applied = |shards: &[reckoner_server::replica::shard::Shard]| -> Vec<Option<u64>> {
                 shards.iter().map(|shard| shard.group().status().applied.map(|at| at.index)).collect()
             };
             let shards: Vec<_> =

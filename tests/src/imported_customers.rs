@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use rand::Rng as _;
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::{CustomerRow, ImportRequest, PushRowsRequest, ShowBillsRequest, VerdictKind};
-use reckoner_client::wire::usage::row;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CustomerRow, ImportRequest, PushRowsRequest, ShowBillsRequest, VerdictKind};
+use reckoner_sdk::wire::usage::row;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::usage::record::UsageRecord;

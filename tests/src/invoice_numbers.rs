@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::ListNumberSeriesRequest;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::ListNumberSeriesRequest;
 use reckoner_shard::base::id::AccountId;
 use serde_json::{Value, json};
 

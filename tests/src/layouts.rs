@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::client::Client;
-use reckoner_client::proto::set_layout_request::Change;
-use reckoner_client::proto::{MergeShards, MoveSlots, SetLayoutRequest, StatusReply, StopMoves};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::set_layout_request::Change;
+use reckoner_sdk::proto::{MergeShards, MoveSlots, SetLayoutRequest, StatusReply, StopMoves};
 use reckoner_shard::placement::slot_of;
 
 use crate::world::{ROOTS, World, root};

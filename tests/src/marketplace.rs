@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use rand::Rng as _;
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::{
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{
     AcceptOfferRequest, AccountStatementRequest, BillForm, CreateCustomerRequest, CustomerRow, Document, ImportRequest,
-    ListAgreementsRequest, LockMonthRequest, ReceiveRequest, ReceiveRequestV2, ReportPaymentRequest, ShowBillsRequest,
+    ListAgreementsRequest, LockMonthRequest, ReceiveRequest, ReportPaymentRequest, ShowBillsRequest,
 };
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
@@ -114,14 +114,14 @@ pub async fn work(world: World) -> turmoil::Result {
     for round in 0.. {
         let (customer, amount) = (buyers[random.random_range(0..BUYERS)].to_string(), 10 * random.random_range(1..10));
         let (reference, text) = (format!("payment-{round}"), amount.to_string());
-        let mut request = ReceiveRequestV2::from(ReceiveRequest {
+        let request = ReceiveRequest {
             customer: customer.clone(),
             reference: reference.clone(),
             amount: text,
+            date: format!("{BILLED}-20"),
             ..Default::default()
-        });
-        request.date = format!("{BILLED}-20");
-        let payer = insist(async || client.receive_v2(request.clone()).await).await?.payer.ok_or("no payer")?;
+        };
+        let payer = insist(async || client.receive(request.clone()).await).await?.payer.ok_or("no payer")?;
         if random.random_bool(0.3) {
             sleep(Duration::from_millis(random.random_range(0..300))).await;
             let payment = payer.payments.into_iter().find(|own| own.reference == reference).ok_or("no payment")?.id;

@@ -43,8 +43,11 @@ pub fn enter() -> Option<io::Result<std::process::ExitStatus>> {
     if is_inside() {
         return None;
     }
+    for name in ["ip", "tc", "nsenter"] {
+        crate::skip::program(name)?;
+    }
     let spaces = ["--net", "--mount", "--propagation", "private"];
-    let permitted = Command::new("unshare").args(spaces).arg("ip").arg("link").output();
+    let permitted = crate::skip::program("unshare")?.args(spaces).arg("ip").arg("link").output();
     if !permitted.is_ok_and(|output| output.status.success()) {
         crate::skip::missing_tool("namespaces cannot be created, so network faults and full disks are not tested");
         return None;
@@ -53,7 +56,7 @@ pub fn enter() -> Option<io::Result<std::process::ExitStatus>> {
         Ok(program) => program,
         Err(error) => return Some(Err(error)),
     };
-    let mut command = Command::new("unshare");
+    let mut command = crate::skip::program("unshare")?;
     command.args(spaces).arg(program).args(std::env::args_os().skip(1)).env(INSIDE, "1");
     Some(command.status())
 }

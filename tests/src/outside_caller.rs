@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rand::seq::IndexedRandom as _;
-use reckoner_client::trust::secret::provider;
-use reckoner_node::base::clock::Clock as _;
+use reckoner_sdk::trust::secret::provider;
+use reckoner_server::base::clock::Clock as _;
 use reckoner_shard::base::time::DAY;
 use rustls::ClientConfig;
 use rustls::client::Resumption;

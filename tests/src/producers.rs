@@ -8,11 +8,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::client::Client;
-use reckoner_client::proto;
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::AnsweredRecords;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command;
@@ -224,7 +224,7 @@ impl Producer {
     }
 
     /// A call that failed is part of the trace; one that cannot succeed is a violation.
-    fn heard_of<T>(&self, called: Result<T, reckoner_client::error::Error>) -> Option<T> {
+    fn heard_of<T>(&self, called: Result<T, reckoner_sdk::error::Error>) -> Option<T> {
         called
             .map_err(|error| {
                 self.world.heard(&format!("{} {error}", self.name));

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use reckoner_node::local::LocalCluster;
+use reckoner_server::local::LocalCluster;
 use reckoner_shard::base::id::ShardId;
 
 /// A busy machine brings replicas together within seconds.

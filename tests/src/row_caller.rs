@@ -8,9 +8,9 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{PushRowsRequest, VerdictKind};
-use reckoner_client::wire::usage::row;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{PushRowsRequest, VerdictKind};
+use reckoner_sdk::wire::usage::row;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::usage::record::UsageRecord;
 

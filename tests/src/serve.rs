@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use reckoner_node::base::config::{Config, Flags};
-use reckoner_node::base::datadir::{DataDir, Identity};
-use reckoner_node::local;
-use reckoner_node::node::{Node, listen};
-use reckoner_node::start::environment::Environment;
+use reckoner_server::base::config::{Config, Flags};
+use reckoner_server::base::datadir::{DataDir, Identity};
+use reckoner_server::local;
+use reckoner_server::node::{Node, listen};
+use reckoner_server::start::environment::Environment;
 
 /// What the process is told.
 #[derive(Debug, Clone, clap::Args)]

@@ -4,8 +4,8 @@
 
 use prost::Message as _;
 use reckoner_shard::base::packed::{Pack as _, Unpacker};
-use reckoner_shard::machine::snapshot::{FORMAT, HEADER_SECTION, ID_RUNS_SECTION};
-use reckoner_shard::machine::wire_state::{Producer, SlotPart};
+use reckoner_shard::machine::encoding::snapshot::{FORMAT, HEADER_SECTION, ID_RUNS_SECTION};
+use reckoner_shard::machine::encoding::wire_state::{Producer, SlotPart};
 
 use crate::cluster_bugs::ClusterBug;
 
@@ -93,8 +93,8 @@ mod tests {
     use reckoner_bills::machine::Store;
     use reckoner_shard::base::id::ShardId;
     use reckoner_shard::base::time::Timestamp;
-    use reckoner_shard::machine::codec::encode_commands;
     use reckoner_shard::machine::command::Command;
+    use reckoner_shard::machine::encoding::codec::encode_commands;
     use reckoner_shard::machine::state::State;
     use reckoner_shard::placement::{SLOTS, SlotRange};
 

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use rand::Rng as _;
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::{CreateTokenRequest, Grant, Role};
-use reckoner_client::trust::audit::verify;
-use reckoner_client::trust::credentials::Credentials;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
+use reckoner_sdk::trust::audit::verify;
+use reckoner_sdk::trust::credentials::Credentials;
 use tokio::time::sleep;
 
 use crate::world::World;

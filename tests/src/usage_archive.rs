@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::Rng as _;
-use reckoner_client::archive::{Archive, read_rows};
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::{ArchiveStatus, GetUsageRequest, SetArchiveRequest, ShowArchiveRequest};
+use reckoner_files::archive::{Archive, read_rows};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{ArchiveStatus, GetUsageRequest, SetArchiveRequest, ShowArchiveRequest};
 use reckoner_shard::base::money::{SCALE, parse_scaled};
 use reckoner_shard::placement::slot_of;
 use tokio::time::sleep;

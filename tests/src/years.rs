@@ -10,10 +10,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto;
 use reckoner_raft::types::GroupId;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 

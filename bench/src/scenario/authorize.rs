@@ -4,8 +4,8 @@
 use anyhow::{Result, ensure};
 use clap::Args;
 use hdrhistogram::Histogram;
-use reckoner_client::proto::{CreateTokenRequest, Grant, Role};
-use reckoner_node::base::clock::{Clock as _, SystemClock};
+use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
+use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 

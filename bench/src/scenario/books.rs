@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_client::client::Client;
-use reckoner_client::files::standard::IMPORT_ROWS_MAX;
-use reckoner_client::proto::{CustomerRow, ImportRequest, PutOpeningRequest, PutWatchRequest};
+use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CustomerRow, ImportRequest, PutOpeningRequest, PutWatchRequest};
 
 use super::subscribers::name;
 use crate::workload::Shape;

@@ -5,10 +5,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::client::Client;
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::AnsweredRecords;
+use reckoner_sdk::client::Client;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::CycleId;
 

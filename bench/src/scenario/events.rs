@@ -14,10 +14,10 @@ use futures::future::try_join_all;
 use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::proto::{CustomerRow, ImportRequest, SetArchiveRequest};
-use reckoner_node::base::clock::{Clock as _, SystemClock};
-use reckoner_node::local;
+use reckoner_sdk::client::{Client, ClientConfig};
+use reckoner_sdk::proto::{CustomerRow, ImportRequest, SetArchiveRequest};
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::local;
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -95,8 +95,8 @@ pub async fn run(options: &Options) -> Result<()> {
     let events = batches * options.batch;
     let expected = json!({ "accepted": options.batch });
     if options.archive {
-        let mut request = SetArchiveRequest::default();
-        request.location = folder.path().join("archive").display().to_string();
+        let request =
+            SetArchiveRequest { location: folder.path().join("archive").display().to_string(), ..Default::default() };
         client.set_archive(request).await?;
     }
     let before = cpu_seconds(&nodes);

@@ -6,12 +6,12 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::client::Client;
-use reckoner_client::proto::BillForm;
-use reckoner_node::local;
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::AnsweredRecords;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::BillForm;
+use reckoner_server::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::placement::slot_of;

@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::codec::encode;
+use reckoner_shard::billing::body::codec::encode;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::contract::terms::Contract;

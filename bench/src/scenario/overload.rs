@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use hdrhistogram::Histogram;
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::{AnsweredRecords, Series};
-use reckoner_client::client::{Client, ClientConfig};
-use reckoner_node::local;
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::{AnsweredRecords, Series};
+use reckoner_sdk::client::{Client, ClientConfig};
+use reckoner_server::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::placement::slot_of;

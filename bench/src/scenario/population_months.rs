@@ -7,21 +7,20 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_client::books::reports::Books;
-use reckoner_client::client::Client;
-use reckoner_client::export::by_slot::read_slots;
-use reckoner_client::export::dataset::Dataset;
-use reckoner_client::export::files::Layout;
-use reckoner_client::export::run::Selection;
-use reckoner_client::files::standard::IMPORT_ROWS_MAX;
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::proto::{
-    CreateCustomerRequest, CreateCustomerRequestV2, ErpJournalRequest, ImportCustomersRequest,
-    ImportCustomersRequestV2, SummaryRequest, TotalEffectRequest,
+use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_render::books::reports::Books;
+use reckoner_render::export::by_slot::read_slots;
+use reckoner_render::export::dataset::Dataset;
+use reckoner_render::export::files::Layout;
+use reckoner_render::export::run::Selection;
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{
+    CreateCustomerRequest, ErpJournalRequest, ImportCustomersRequest, SummaryRequest, TotalEffectRequest,
 };
-use reckoner_client::task::Offload;
-use reckoner_node::base::clock::{Clock as _, SystemClock};
-use reckoner_node::local;
+use reckoner_sdk::task::Offload;
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::local;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
@@ -167,7 +166,7 @@ impl CustomerBase {
             ..if profiles { profile(number) } else { CreateCustomerRequest::default() }
         };
         let row = |number: u32| {
-            let mut row = CreateCustomerRequestV2::from(row(number));
+            let mut row = row(number);
             if self.sales_tax.is_some() {
                 row.country = "US".to_owned();
                 [row.state, row.postal_code, row.city] = location(number);
@@ -179,10 +178,9 @@ impl CustomerBase {
             let population = self.population;
             let contracts =
                 if self.sales_tax.is_some() { population.contracts_without_tax() } else { population.contracts() };
-            let request = ImportCustomersRequest { catalogue, close, since, contracts, ..Default::default() };
-            let mut request = ImportCustomersRequestV2::from(request);
-            request.rows = some.map(row).collect();
-            let reply = self.client.import_customers_v2(request).await?;
+            let rows = some.map(row).collect();
+            let request = ImportCustomersRequest { catalogue, close, since, contracts, rows, ..Default::default() };
+            let reply = self.client.import_customers(request).await?;
             ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
             Ok(())
         };

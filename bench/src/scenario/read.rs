@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::proto::{BillForm, CycleTotalsRequest};
-use reckoner_client::wire::bills::body_of;
-use reckoner_node::local;
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::BatchSettings;
+use reckoner_sdk::batch::records::AnsweredRecords;
+use reckoner_sdk::client::{Client, ClientConfig};
+use reckoner_sdk::proto::{BillForm, CycleTotalsRequest};
+use reckoner_sdk::wire::bills::body_of;
+use reckoner_server::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use reckoner_client::client::Client;
-use reckoner_client::proto::{AgeingRequest, ImportStatementRequest, ListOpenInvoicesRequest, RevenueRequest};
-use reckoner_node::base::clock::{Clock as _, SystemClock};
-use reckoner_node::local;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{AgeingRequest, ImportStatementRequest, ListOpenInvoicesRequest, RevenueRequest};
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::local;
 use reckoner_shard::books::day::Day;
 
 use super::bill_run::import;

@@ -6,9 +6,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use reckoner_client::client::Client;
-use reckoner_client::proto::SetLayoutRequest;
-use reckoner_client::proto::set_layout_request::Change;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::SetLayoutRequest;
+use reckoner_sdk::proto::set_layout_request::Change;
 
 use super::rejoin::{config, fill, records, start};
 use super::steady::{SteadyProducer, WaitTimes};

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use reckoner_client::client::Client;
-use reckoner_node::local;
+use reckoner_sdk::client::Client;
+use reckoner_server::local;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{CreateTokenRequest, Grant, Role};
-use reckoner_node::local;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
+use reckoner_server::local;
 use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
 use serde_json::{Value, json};
 

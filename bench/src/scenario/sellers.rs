@@ -9,18 +9,18 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
-use reckoner_client::client::Client;
-use reckoner_client::files::standard::IMPORT_ROWS_MAX;
-use reckoner_client::proto::{
+use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{
     CustomerRow, GetUsageRequest, ImportRequest, LoadCountersRequest, PushRowsRequest, ReceiveRequest, UsageRow,
     VerdictKind,
 };
-use reckoner_node::base::clock::{Clock as _, SystemClock};
-use reckoner_node::local;
+use reckoner_server::base::clock::{Clock as _, SystemClock};
+use reckoner_server::local;
 use reckoner_shard::base::formats::ARCHIVE;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::wire_state::{Archive, ArchivedSeries, CounterCell, Dimensions};
+use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries, CounterCell, Dimensions};
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::bill_run::parts;

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_client::client::Client;
-use reckoner_client::proto::{AllowanceRequest, ShowBillsRequest, SubscriptionRequest};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{AllowanceRequest, ShowBillsRequest, SubscriptionRequest};
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
@@ -79,7 +79,7 @@ pub async fn switch(client: &Client, accounts: u32, month: u32) -> Result<()> {
         let (id, action, settle) = ("main".to_owned(), "change".to_owned(), "time".to_owned());
         let (customer, plan) = (name(account), plan(account + 1));
         let request = SubscriptionRequest { customer, id, action, from, plan, settle, ..Default::default() };
-        let reply = client.change_subscription(&AccountId::new(&request.customer)?, request).await?;
+        let reply = client.change_subscription(request).await?;
         ensure!(reply.verdict == "changed", "{} did not switch: {reply:?}", name(account));
         Ok(())
     };

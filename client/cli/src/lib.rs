@@ -31,23 +31,13 @@
 //! # }
 //! ```
 
-// One folder for each subject. Public modules keep the paths they were released with.
-mod admin;
+pub mod admin;
 mod books;
-mod customers;
-mod invoicing;
-mod metering;
+pub mod customers;
+pub mod invoicing;
+pub mod metering;
 mod migration;
-mod receivables;
-
-pub use admin::{access, backup, checks, cluster, nodes, shards};
-pub use customers::{accounts, catalogue, diff, documents, import, schema, subscriptions};
-pub use invoicing::{against, bill_table, bills, close, export, numbers, printed, simulate, verify};
-pub use metering::{consume, push, push_arguments, usage};
-pub use receivables::reports::ReceivablesCommand;
-pub use receivables::{
-    bank, endpoints, events, instruments, journal, mail, payer_books, payments, sellers, signals, work,
-};
+pub mod receivables;
 
 mod advice;
 mod compare;
@@ -65,7 +55,6 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 use output::{Form, Out};
-use reckoner_files::db8d293;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task;
@@ -160,61 +149,53 @@ impl Globals {
 // The verbs. No doc comment, as above.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// `validate` without further options, for programs that build a command themselves.
-    #[command(skip)]
-    Validate(documents::Files),
     /// Validate catalogues, plans, hierarchies and contracts, offline or against the cluster
-    #[command(name = "validate")]
-    ValidateFiles(customers::validate::ValidateArguments),
-    /// `apply` without further options, for programs that build a command themselves.
-    #[command(skip)]
-    Apply(documents::Files),
+    Validate(customers::validate::ValidateArguments),
     /// Apply catalogues, plans, hierarchies and contracts to the cluster. With a Partition document, also initialize
     /// the cluster and create its tokens, webhook endpoints and imported customers
-    #[command(name = "apply")]
-    ApplyFiles(customers::partition::ApplyArguments),
+    Apply(customers::partition::ApplyArguments),
     /// Show what applying files would change in the cluster. Exits with 2 if there are differences
-    Diff(documents::Files),
+    Diff(customers::documents::Files),
     /// Print the JSON Schema for a kind of document
-    Schema(schema::SchemaArguments),
+    Schema(customers::schema::SchemaArguments),
     /// Send usage records, and show usage counters and costs
     #[command(subcommand)]
-    Usage(usage::UsageCommand),
+    Usage(metering::usage::UsageCommand),
     /// Keep every counted usage record as a row of a Parquet file, in a folder or an S3 bucket
     #[command(subcommand)]
     Archive(admin::archive::ArchiveCommand),
     /// Close billing cycles
     #[command(subcommand, alias = "cycle")]
-    Cycles(close::CyclesCommand),
+    Cycles(invoicing::close::CyclesCommand),
     /// Estimate, issue, show and explain bills
     #[command(subcommand, aliases = ["bill", "invoices", "invoice"])]
-    Bills(bills::BillsCommand),
+    Bills(invoicing::bills::BillsCommand),
     /// List and look up invoice numbers, and resume numbering after a restore
     #[command(subcommand)]
-    Numbers(numbers::NumbersCommand),
+    Numbers(invoicing::numbers::NumbersCommand),
     /// Export a billing cycle's bills as FOCUS (FinOps) datasets, CSV or Parquet tables, or an accounting journal
-    Export(export::ExportArguments),
+    Export(invoicing::export::ExportArguments),
     /// Sign up, find and manage customers
     #[command(subcommand, alias = "customer")]
     Customers(customers::group::CustomersCommand),
     /// List, import and move customers and their accounts
     #[command(subcommand, alias = "account")]
-    Accounts(accounts::AccountsCommand),
+    Accounts(customers::accounts::AccountsCommand),
     /// Start, change, pause and cancel subscriptions to plans
     #[command(subcommand, alias = "subscription")]
-    Subscriptions(subscriptions::SubscriptionsCommand),
+    Subscriptions(customers::subscriptions::SubscriptionsCommand),
     /// Show payers' receivables, and manage collection policies, holds and write-offs
     #[command(subcommand, alias = "payer")]
-    Payers(payer_books::PayersCommand),
+    Payers(receivables::payer_books::PayersCommand),
     /// Add and remove payment methods: cards, direct debits and bank transfers
     #[command(subcommand, alias = "instrument")]
-    Instruments(instruments::InstrumentsCommand),
+    Instruments(receivables::instruments::InstrumentsCommand),
     /// Collect, record and refund payments
     #[command(subcommand, alias = "payment")]
-    Payments(payments::PaymentsCommand),
+    Payments(receivables::payments::PaymentsCommand),
     /// Create SEPA files, and import and match bank statements
     #[command(subcommand)]
-    Bank(bank::BankCommand),
+    Bank(receivables::bank::BankCommand),
     /// Report open invoices, ageing and revenue over all customers
     #[command(subcommand)]
     Receivables(receivables::reports::ReceivablesCommand),
@@ -223,37 +204,37 @@ pub enum Command {
     Books(books::BooksCommand),
     /// List the sales of marketplace sellers
     #[command(subcommand)]
-    Sellers(sellers::SellersCommand),
+    Sellers(receivables::sellers::SellersCommand),
     /// List and retry the emails to customers that could not be sent
     #[command(subcommand)]
-    Mail(mail::MailCommand),
+    Mail(receivables::mail::MailCommand),
     /// List payment, webhook and billing exceptions that need manual action
     #[command(subcommand)]
-    Work(work::WorkCommand),
+    Work(receivables::work::WorkCommand),
     /// List events for bills, payments and payers
     #[command(subcommand, alias = "event")]
-    Events(events::EventsCommand),
+    Events(receivables::events::EventsCommand),
     /// Manage alerts for usage limits, budgets and cost spikes
     #[command(subcommand, alias = "signal")]
-    Signals(signals::SignalsCommand),
+    Signals(receivables::signals::SignalsCommand),
     /// Manage the webhook endpoints that receive events
     #[command(subcommand, alias = "endpoint")]
-    Endpoints(endpoints::EndpointsCommand),
+    Endpoints(receivables::endpoints::EndpointsCommand),
     /// Export bills and payments as a double-entry accounting journal
     #[command(subcommand)]
-    Journal(journal::JournalCommand),
+    Journal(receivables::journal::JournalCommand),
     /// List, show and import catalogues
     #[command(subcommand, alias = "catalogues")]
-    Catalogue(catalogue::CatalogueCommand),
+    Catalogue(customers::catalogue::CatalogueCommand),
     /// Check cluster health, manage nodes and shards, and create backups
     #[command(subcommand)]
-    Cluster(cluster::ClusterCommand),
+    Cluster(admin::cluster::ClusterCommand),
     /// Create, list, rotate and revoke API tokens
     #[command(subcommand, alias = "tokens")]
-    Token(access::TokenCommand),
+    Token(admin::access::TokenCommand),
     /// Export and verify the audit log
     #[command(subcommand)]
-    Audit(access::AuditCommand),
+    Audit(admin::access::AuditCommand),
     /// Generate and print a new cluster secret. For example: reckoner secret > cluster.secret
     Secret,
     /// Print the cluster's CA certificate, for curl and other TLS clients
@@ -265,7 +246,7 @@ pub enum Command {
     Console,
     /// Compute bills from local catalogue, hierarchy and contract files without issuing them, using the same rating
     /// logic as the cluster. The usage comes from a file or from a real billing cycle
-    Simulate(simulate::Simulate),
+    Simulate(invoicing::simulate::Simulate),
     /// Compare another system's bill with Reckoner's, and give each row a cause. Exits with 2 if there are findings
     Compare(Box<migration::compare::CompareArguments>),
     /// Compare two outputs of 'cluster describe'. Exits with 2 if they differ
@@ -283,14 +264,7 @@ pub fn parse<C: Parser>() -> Result<C, Exit> {
 pub fn parse_from<C: Parser, T: Into<std::ffi::OsString> + Clone>(
     arguments: impl IntoIterator<Item = T>,
 ) -> Result<C, Exit> {
-    let line = db8d293::command_line(arguments.into_iter().map(Into::into).collect());
-    if line.prints_old_keys {
-        db8d293::print_old_keys();
-    }
-    if line.was_insecure {
-        Out::new(Form::Table).warn(db8d293::INSECURE_IS_IGNORED);
-    }
-    C::try_parse_from(line.arguments).map_err(|error| {
+    C::try_parse_from(arguments).map_err(|error| {
         // A closed pipe is no reason to fail twice.
         let _ = error.print();
         match error.kind() {
@@ -313,45 +287,43 @@ fn boxed(command: Command, globals: &Globals) -> LocalBoxFuture<'_, Exit> {
 
 async fn dispatch(command: Command, globals: &Globals) -> Exit {
     let out = Out::new(globals.output);
-    let is_status = matches!(command, Command::Cluster(cluster::ClusterCommand::Status { .. }));
+    let is_status = matches!(command, Command::Cluster(admin::cluster::ClusterCommand::Status { .. }));
     let result = match command {
-        Command::Validate(files) => documents::validate(&files, &out),
-        Command::ValidateFiles(arguments) => customers::validate::run(&arguments, globals, &out).await,
-        Command::Apply(files) => documents::apply(&files, globals, &out).await,
-        Command::ApplyFiles(arguments) => customers::partition::apply(&arguments, globals, &out).await,
-        Command::Diff(files) => diff::run(&files, globals, &out).await,
-        Command::Schema(arguments) => schema::run(&arguments, &out),
-        Command::Usage(command) => usage::run(command, globals, &out).await,
+        Command::Validate(arguments) => customers::validate::run(&arguments, globals, &out).await,
+        Command::Apply(arguments) => customers::partition::apply(&arguments, globals, &out).await,
+        Command::Diff(files) => customers::diff::run(&files, globals, &out).await,
+        Command::Schema(arguments) => customers::schema::run(&arguments, &out),
+        Command::Usage(command) => metering::usage::run(command, globals, &out).await,
         Command::Archive(command) => admin::archive::run(command, globals, &out).await,
-        Command::Numbers(command) => numbers::run(command, globals, &out).await,
-        Command::Cycles(command) => close::run(command, globals, &out).await,
-        Command::Bills(command) => bills::run(command, globals, &out).await,
-        Command::Export(arguments) => export::run(&arguments, globals, &out).await,
+        Command::Numbers(command) => invoicing::numbers::run(command, globals, &out).await,
+        Command::Cycles(command) => invoicing::close::run(command, globals, &out).await,
+        Command::Bills(command) => invoicing::bills::run(command, globals, &out).await,
+        Command::Export(arguments) => invoicing::export::run(&arguments, globals, &out).await,
         Command::Customers(command) => customers::group::run(command, globals, &out).await,
-        Command::Accounts(command) => accounts::run(command, globals, &out).await,
-        Command::Subscriptions(command) => subscriptions::run(command, globals, &out).await,
-        Command::Payers(command) => payer_books::run(command, globals, &out).await,
-        Command::Instruments(command) => instruments::run(command, globals, &out).await,
-        Command::Payments(command) => payments::run(command, globals, &out).await,
-        Command::Bank(command) => bank::run(command, globals, &out).await,
+        Command::Accounts(command) => customers::accounts::run(command, globals, &out).await,
+        Command::Subscriptions(command) => customers::subscriptions::run(command, globals, &out).await,
+        Command::Payers(command) => receivables::payer_books::run(command, globals, &out).await,
+        Command::Instruments(command) => receivables::instruments::run(command, globals, &out).await,
+        Command::Payments(command) => receivables::payments::run(command, globals, &out).await,
+        Command::Bank(command) => receivables::bank::run(command, globals, &out).await,
         Command::Receivables(command) => receivables::reports::run(command, globals, &out).await,
-        Command::Mail(command) => mail::run(command, globals, &out).await,
-        Command::Work(command) => work::run(command, globals, &out).await,
+        Command::Mail(command) => receivables::mail::run(command, globals, &out).await,
+        Command::Work(command) => receivables::work::run(command, globals, &out).await,
         Command::Books(command) => books::run(command, globals, &out).await,
-        Command::Sellers(command) => sellers::run(command, globals, &out).await,
-        Command::Events(command) => events::run(command, globals, &out).await,
-        Command::Signals(command) => signals::run(command, globals, &out).await,
-        Command::Endpoints(command) => endpoints::run(command, globals, &out).await,
-        Command::Journal(command) => journal::run(command, globals, &out).await,
-        Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
-        Command::Cluster(command) => cluster::run(command, globals, &out).await,
-        Command::Token(command) => access::token(command, globals, &out).await,
-        Command::Audit(command) => access::audit(command, globals, &out).await,
-        Command::Secret => access::secret(&out),
-        Command::Authority => access::authority(globals, &out).await,
-        Command::Env => access::env(globals, &out).await,
-        Command::Console => access::console(globals, &out).await,
-        Command::Simulate(arguments) => simulate::run(&arguments, globals, &out).await,
+        Command::Sellers(command) => receivables::sellers::run(command, globals, &out).await,
+        Command::Events(command) => receivables::events::run(command, globals, &out).await,
+        Command::Signals(command) => receivables::signals::run(command, globals, &out).await,
+        Command::Endpoints(command) => receivables::endpoints::run(command, globals, &out).await,
+        Command::Journal(command) => receivables::journal::run(command, globals, &out).await,
+        Command::Catalogue(command) => customers::catalogue::run(command, globals, &out).await,
+        Command::Cluster(command) => admin::cluster::run(command, globals, &out).await,
+        Command::Token(command) => admin::access::token(command, globals, &out).await,
+        Command::Audit(command) => admin::access::audit(command, globals, &out).await,
+        Command::Secret => admin::access::secret(&out),
+        Command::Authority => admin::access::authority(globals, &out).await,
+        Command::Env => admin::access::env(globals, &out).await,
+        Command::Console => admin::access::console(globals, &out).await,
+        Command::Simulate(arguments) => invoicing::simulate::run(&arguments, globals, &out).await,
         Command::Compare(arguments) => migration::compare::run(&arguments, globals, &out).await,
         Command::Parity(arguments) => migration::parity::run(&arguments, &out),
         Command::Convert(arguments) => migration::convert::run(&arguments, globals, &out).await,

@@ -5,7 +5,6 @@ use std::io::{IsTerminal, Write};
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
-use reckoner_files::db8d293;
 use reckoner_sdk::source::finding::Finding;
 pub use reckoner_sdk::wording::count;
 use serde::Serialize;
@@ -43,14 +42,7 @@ impl Out {
 
     /// Prints data as JSON, one document.
     pub fn json(&self, data: &impl Serialize) {
-        let text = match db8d293::prints_old_keys() {
-            false => serde_json::to_string_pretty(data),
-            true => serde_json::to_value(data).map(|mut value| {
-                db8d293::add_old_keys(&mut value);
-                format!("{value:#}")
-            }),
-        };
-        print_out(&text.expect("rows of strings and numbers are always JSON"));
+        print_out(&serde_json::to_string_pretty(data).expect("rows of strings and numbers are always JSON"));
     }
 
     /// Prints a table; numbers align right, `right` says in which columns.

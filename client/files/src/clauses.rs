@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 
-use super::finding::{Finding, Source};
 use super::tree::{Kind, Node};
 use super::typed::read;
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// The field that tells the type of a clause.
 const MECHANISM: &str = "mechanism";

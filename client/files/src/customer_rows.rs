@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::Args;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateCustomerRequest, CreateCustomerRequestV2};
+use reckoner_sdk::proto::CreateCustomerRequest;
 use reckoner_sdk::record_text::Value;
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use serde_json::value::RawValue;
@@ -102,24 +102,12 @@ impl ImportOptions {
     }
 }
 
-/// [`customers_v2`] for rows without `zone`, `day`, `at_once`, `trial_until`, `city`, `postal_code` and `state`.
+/// The rows of a customer import. `notes` receives what is skipped.
 pub fn customers(
     input: &Input,
     options: &ImportOptions,
     notes: &mut Vec<String>,
 ) -> Result<Lines<CreateCustomerRequest>, Error> {
-    let released = |row: CreateCustomerRequestV2| {
-        row.released().ok_or_else(|| "the row has a newer field; read the file with `customers_v2`".to_owned())
-    };
-    Ok(Box::new(customers_v2(input, options, notes)?.map(move |(line, row)| (line, row.and_then(released)))))
-}
-
-/// The rows of a customer import. `notes` receives what is skipped.
-pub fn customers_v2(
-    input: &Input,
-    options: &ImportOptions,
-    notes: &mut Vec<String>,
-) -> Result<Lines<CreateCustomerRequestV2>, Error> {
     let rows: Lines<Cells> = match input.first_letter() {
         Some(b'[') => {
             return Err(input.failed(&"the file is a JSON array that cannot be read; write one object on each line"));
@@ -161,8 +149,8 @@ fn json_cells(text: &[u8]) -> Result<Cells, String> {
     Ok(cells)
 }
 
-fn customer_of(cells: Cells) -> Result<CreateCustomerRequestV2, String> {
-    let (mut row, mut metadata) = (CreateCustomerRequestV2::default(), BTreeMap::new());
+fn customer_of(cells: Cells) -> Result<CreateCustomerRequest, String> {
+    let (mut row, mut metadata) = (CreateCustomerRequest::default(), BTreeMap::new());
     for (name, value) in cells {
         match name.as_str() {
             "customer" => row.customer = value,

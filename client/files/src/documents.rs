@@ -18,14 +18,13 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::clauses::{read_contract, read_with_list};
-use super::finding::{Finding, Source};
 use super::input::{Input, STANDARD_INPUT};
 use super::partition::{self, PartitionDocument, is_partition};
 use super::shared_terms::read_shared;
 use super::tree::{Kind, Node, parse};
 use super::typed::read;
 use super::zones::{list_offsets, list_zones};
-use crate::db8d293;
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// A larger file is not read: its documents would not fit the one message that carries them.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -83,24 +82,13 @@ pub fn load(path: &Path) -> Result<Arc<Source>, Error> {
     Ok(Arc::new(Source { name: input.name, text }))
 }
 
-/// The documents of a text as trees, with the current names of fields and values.
-fn parse_documents(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
-    let mut nodes = parse(source)?;
-    for node in &mut nodes {
-        if db8d293::translate_document(node) {
-            db8d293::print_old_keys();
-        }
-    }
-    Ok(nodes)
-}
-
 /// Reads all documents of a file; what cannot be read is among the findings.
 pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) {
     read_documents(source, |_| true)
 }
 
 fn read_documents(source: &Arc<Source>, is_wanted: fn(&Node) -> bool) -> (Vec<SourceDocument>, Vec<Finding>) {
-    let nodes = match parse_documents(source) {
+    let nodes = match parse(source) {
         Ok(nodes) => nodes,
         Err(finding) => return (Vec::new(), vec![finding]),
     };
@@ -131,7 +119,7 @@ pub struct Draft {
 impl Draft {
     /// Reads a text that holds one document.
     pub fn parse(source: Arc<Source>) -> Result<Draft, Finding> {
-        match <[Node; 1]>::try_from(parse_documents(&source)?) {
+        match <[Node; 1]>::try_from(parse(&source)?) {
             Ok([node]) if matches!(node.kind, Kind::Map(_)) => Ok(Draft { source, node }),
             _ => Err(Finding::error(&source, None, "expected exactly one document, written as an object with fields")),
         }
@@ -139,7 +127,7 @@ impl Draft {
 
     /// Reads all documents of a text.
     pub(super) fn parse_all(source: &Arc<Source>) -> Result<Vec<Draft>, Finding> {
-        Ok(parse_documents(source)?.into_iter().map(|node| Draft { source: source.clone(), node }).collect())
+        Ok(parse(source)?.into_iter().map(|node| Draft { source: source.clone(), node }).collect())
     }
 
     /// What a field at the top says.

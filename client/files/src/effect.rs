@@ -10,7 +10,7 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, BadId, CatalogueName};
 use reckoner_shard::base::money::{BadNumber, Money};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;

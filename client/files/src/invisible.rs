@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::finding::{Finding, Source};
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// Rejects an invisible character outside quotes, unless it stands between the words of a text.
 pub(crate) fn check_yaml(source: &Arc<Source>) -> Result<(), Finding> {

@@ -38,7 +38,5 @@ pub mod unrated;
 pub mod usage;
 pub mod zones;
 
-pub use reckoner_sdk::source::finding;
-
 #[cfg(test)]
 mod usage_test;

@@ -10,8 +10,8 @@ use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::{IssuedBill, bill_hash};
-use reckoner_shard::machine::wire;
+use reckoner_shard::billing::invoicing::cycle::{IssuedBill, bill_hash};
+use reckoner_shard::machine::encoding::wire;
 use serde::{Deserialize, Serialize};
 
 use super::bundle::unhex;

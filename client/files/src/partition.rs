@@ -10,9 +10,9 @@ use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::base::id::CatalogueName;
 use serde::{Deserialize, Serialize};
 
-use super::finding::{Finding, Source};
 use super::tree::{Node, parse};
 use super::typed::read;
+use reckoner_sdk::source::finding::{Finding, Source};
 
 pub const KIND: &str = "Partition";
 

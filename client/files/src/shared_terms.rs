@@ -6,9 +6,9 @@ use reckoner_shard::contract::shared::document::{SharedContractDocument, TaxRate
 use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use super::clauses::{read_clause, read_with_list};
-use super::finding::{Finding, Source};
 use super::tree::Node;
 use super::typed::read;
+use reckoner_sdk::source::finding::{Finding, Source};
 
 pub(super) fn read_shared(source: &Arc<Source>, node: &Node) -> Result<SharedTerms, Finding> {
     if node.get("kind").and_then(Node::text) == Some("TaxRates") {

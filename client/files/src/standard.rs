@@ -7,12 +7,12 @@ use std::sync::Arc;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument};
 use reckoner_shard::contract::standard::StandardContract;
-use reckoner_shard::machine::enrolment::ENROLLED_MAX;
+use reckoner_shard::machine::customers::enrolment::ENROLLED_MAX;
 use serde_json::json;
 
 use super::documents::{Document, Draft, check, fill};
-use super::finding::{Finding, Source};
 use super::tree::{Kind, Node};
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// Customers of one call: all of them may be one shard's.
 pub const IMPORT_ROWS_MAX: usize = ENROLLED_MAX;

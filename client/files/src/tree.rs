@@ -12,8 +12,8 @@ use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::options::NonFiniteFloatPolicy;
 use serde_saphyr::{Location, Spanned};
 
-use super::finding::{Finding, Source};
 use super::invisible;
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// Values that aliases may add to a file, beyond one for each of its bytes. This stops an exponential expansion.
 const REPEATED_VALUES_MAX: usize = 200_000;

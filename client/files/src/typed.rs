@@ -13,8 +13,8 @@ use serde::de::{
 };
 use serde::forward_to_deserialize_any;
 
-use super::finding::{Finding, Source};
 use super::tree::{Kind, Node, split_number};
+use reckoner_sdk::source::finding::{Finding, Source};
 
 /// Reads a document as a `T`. The type of each field says whether a scalar is a text or a number, so `T` has no tagged
 /// or flattened parts: serde would read these before it knows their types. [`super::clauses`] does without.

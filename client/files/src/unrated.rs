@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use reckoner_shard::billing::bill::{BillBody, Line, bill_number};
+use reckoner_shard::billing::body::bill::{BillBody, Line, bill_number};
 
 /// For each document, given with its id: whether it is a voided bill, a one-off invoice, or a credit note for either.
 pub fn find_unrated<'a>(documents: impl Iterator<Item = (&'a str, &'a BillBody)> + Clone) -> Vec<bool> {

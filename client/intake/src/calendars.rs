@@ -25,8 +25,6 @@ pub struct Calendars {
     known: HashSet<AccountId>,
     /// The memberships of those accounts that have a customer with its own calendar.
     own: HashMap<AccountId, Vec<(Member, Calendar)>>,
-    /// The cluster is older than the call, so dates stay at midnight UTC.
-    pub is_unsupported: bool,
 }
 
 impl Calendars {
@@ -41,7 +39,7 @@ impl Calendars {
         let mut memberships = Vec::new();
         let mut missing = Vec::new();
         for account in accounts {
-            if self.is_unsupported || self.known.contains(account) {
+            if self.known.contains(account) {
                 continue;
             }
             match client.directory().cached(account).filter(|cached| !cached.members.is_empty()) {
@@ -64,14 +62,9 @@ impl Calendars {
         let mut calendars = HashMap::new();
         for some in customers.chunks(CALENDARS_MAX) {
             let customers = some.iter().map(|own| (*own).to_owned()).collect();
-            match client.calendars(proto::CalendarsRequest { customers }).await {
-                Err(error) if error.is_unimplemented() => self.is_unsupported = true,
-                reply => {
-                    for wire in reply?.calendars {
-                        let calendar = calendar_in(&wire).map_err(Error::invalid)?;
-                        calendars.extend(wire.customers.into_iter().map(|customer| (customer, calendar.clone())));
-                    }
-                }
+            for wire in client.calendars(proto::CalendarsRequest { customers }).await?.calendars {
+                let calendar = calendar_in(&wire).map_err(Error::invalid)?;
+                calendars.extend(wire.customers.into_iter().map(|customer| (customer, calendar.clone())));
             }
         }
 

@@ -13,16 +13,16 @@ const UNIMPLEMENTED: &str = r#"tonic::Status::unimplemented("this server does no
 
 /// The generator. The messages are in the module above the one that it adds, `rpc`.
 pub struct Services {
-    /// The path of `reckoner_client::grpc` in the crate that is built.
+    /// The path of `reckoner_sdk::grpc` in the crate that is built.
     grpc: &'static str,
-    /// The requests that also have a `V2` form.
-    grown: Vec<&'static str>,
+    /// The requests whose calls are also served under their path with the suffix `V2`.
+    with_second_path: Vec<&'static str>,
     modules: String,
 }
 
 impl Services {
-    pub fn new(grpc: &'static str, grown: &[&'static str]) -> Box<Services> {
-        Box::new(Services { grpc, grown: grown.to_vec(), modules: String::new() })
+    pub fn new(grpc: &'static str, with_second_path: &[&'static str]) -> Box<Services> {
+        Box::new(Services { grpc, with_second_path: with_second_path.to_vec(), modules: String::new() })
     }
 }
 
@@ -33,29 +33,12 @@ impl ServiceGenerator for Services {
         let [mut constants, mut signatures, mut table] = <[String; 3]>::default();
         for method in &service.methods {
             constants += &constant(&full_name, method);
-            signatures += &signature(method, "_", &format!("std::future::ready(Err({UNIMPLEMENTED}))"));
-            if !self.grown.contains(&method.input_type.as_str()) {
-                table += &table_row(method, &method.name);
-                continue;
+            signatures += &signature(method);
+            let path = format!("/{full_name}/{}", method.proto_name);
+            table += &table_row(method, &path);
+            if self.with_second_path.contains(&method.input_type.as_str()) {
+                table += &table_row(method, &format!("{path}V2"));
             }
-
-            // The second path lets an older server reject the call instead of ignoring its new fields.
-            let grown = Method {
-                name: format!("{}_v2", method.name),
-                proto_name: format!("{}V2", method.proto_name),
-                input_type: format!("{}V2", method.input_type),
-                ..method.clone()
-            };
-            let as_released = format!(
-                "async move {{
-                    let released = request.get_ref().released().ok_or_else(|| {UNIMPLEMENTED})?;
-                    self.{}(request.map(|_| released)).await
-                }}",
-                method.name
-            );
-            constants += &constant(&full_name, &grown);
-            signatures += &signature(&grown, "request", &as_released);
-            table += &(table_row(method, &grown.name) + &table_row(&grown, &grown.name));
         }
 
         let mut comment = String::new();
@@ -99,25 +82,25 @@ fn constant(service: &str, method: &Method) -> String {
     text + &format!("pub const {constant}: Call<{request}, {reply}> = Call::at(\"/{service}/{name}\");\n")
 }
 
-fn signature(method: &Method, argument: &str, default: &str) -> String {
+fn signature(method: &Method) -> String {
     let [request, reply] = sides(method, "tonic::codegen::BoxStream");
     format!(
-        "fn {}(&self, {argument}: tonic::Request<{request}>)
+        "fn {}(&self, _: tonic::Request<{request}>)
             -> impl Future<Output = Result<tonic::Response<{reply}>, tonic::Status>> + Send {{
-            {default}
+            std::future::ready(Err({UNIMPLEMENTED}))
         }}\n",
         method.name
     )
 }
 
-fn table_row(method: &Method, handler: &str) -> String {
+fn table_row(method: &Method, path: &str) -> String {
     let (kind, decode) =
         if method.client_streaming { ("RequestStream", "request_stream") } else { ("OneRequest", "one_request") };
     let encode = if method.server_streaming { "reply_stream" } else { "one_reply" };
     format!(
-        "({}.path, Method::{kind}(|server, request| {{
-            Box::pin(async move {{ Ok({encode}(server.{handler}({decode}(request)?).await?)) }})
+        "({path:?}, Method::{kind}(|server, request| {{
+            Box::pin(async move {{ Ok({encode}(server.{}({decode}(request)?).await?)) }})
         }})),\n",
-        method.proto_name.to_shouty_snake_case()
+        method.name
     )
 }

@@ -3,14 +3,7 @@
 
 #![allow(clippy::all, rustdoc::all)]
 
-use prost::Message;
-
 tonic::include_proto!("reckoner.v1");
-tonic::include_proto!("grown_requests");
-
-fn transcode<M: Message + Default>(message: &impl Message) -> M {
-    M::decode(message.encode_to_vec().as_slice()).expect("both forms come from one message")
-}
 
 /// The compiled descriptor set, with comments and options.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

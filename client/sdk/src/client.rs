@@ -33,7 +33,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reckoner_shard::base::id::{AccountId, GroupName, ProducerId, ShardId, Slot};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use tokio::time::Instant;
 use tonic::{Request, Streaming};
@@ -247,7 +247,7 @@ impl Client {
         as_billed: bool,
     ) -> Result<proto::DocumentsReply, Error> {
         let request =
-            proto::DocumentsRequest { customer: root.to_string(), cycle: text(cycle), freshness: None, as_billed };
+            proto::DocumentsRequest { customer: root.to_string(), cycle: text(cycle), as_billed, ..Default::default() };
         self.ask(at(root), rpc::documents::SHOW_DOCUMENTS, request).await
     }
 
@@ -317,15 +317,6 @@ impl Client {
         request: proto::RefundLineRequest,
     ) -> Result<proto::CloseReply, Error> {
         self.ask(at(root), rpc::invoices::REFUND_LINE, request).await
-    }
-
-    /// Starts, changes or ends a subscription to a plan, or tells what that would cost. Safe to repeat.
-    pub async fn change_subscription(
-        &self,
-        root: &AccountId,
-        request: proto::SubscriptionRequest,
-    ) -> Result<proto::SubscriptionReply, Error> {
-        self.ask(at(root), rpc::bills::CHANGE_SUBSCRIPTION, request).await
     }
 
     /// Which plans a customer has when.

@@ -69,12 +69,6 @@ impl Error {
         Error::Unavailable { message: message.into(), unknown: false, retry_after: None, redirect: None }
     }
 
-    /// Whether the node does not know the call, because it runs an earlier release.
-    #[doc(hidden)]
-    pub fn is_unimplemented(&self) -> bool {
-        matches!(self, Error::Invalid { message } if message.starts_with(&code_word(Code::Unimplemented)))
-    }
-
     /// Whether sending the same thing again can succeed. Usage under the same numbers or ids is never counted twice,
     /// and every other call of this contract is safe to repeat, so this is also whether sending again is safe.
     pub fn retryable(&self) -> bool {
@@ -123,12 +117,6 @@ impl Error {
             return Error::Unavailable { message, unknown, retry_after, redirect: None };
         }
         Error::Invalid { message: format!("{}: {}", code_word(status.code()), cause(status)) }
-    }
-
-    /// Whether the node lacks the call, because it runs an older release.
-    #[doc(hidden)]
-    pub fn is_unknown_call(&self) -> bool {
-        matches!(self, Error::Invalid { message } if message.starts_with(&code_word(Code::Unimplemented)))
     }
 
     /// Reads a failure inside a stream.

@@ -1,7 +1,7 @@
 //! The library that programs use to call a Reckoner cluster. Start at [`client::Client`], and at
 //! [`batch::batcher::Batcher`] to send usage.
 //!
-//! It reads no files and prints nothing. The crate `reckoner-client` adds those parts.
+//! It reads no files and prints nothing. `reckoner-files`, `reckoner-render` and `reckoner-cli` do that.
 
 pub mod batch;
 pub mod client;
@@ -25,3 +25,8 @@ pub mod wire;
 pub mod wording;
 
 pub use reckoner_proto::{grpc, proto};
+
+/// Compiles the examples in the README as tests.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+mod readme {}

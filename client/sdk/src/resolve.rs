@@ -186,10 +186,7 @@ impl Client {
                 continue;
             }
             let (asked, customers) = (Instant::now(), some.iter().map(ToString::to_string).collect());
-            let found = match self.calendars(proto::CalendarsRequest { customers }).await {
-                Err(error) if error.is_unimplemented() => Vec::new(),
-                reply => reply?.exact_ids_from_ns,
-            };
+            let found = self.calendars(proto::CalendarsRequest { customers }).await?.exact_ids_from_ns;
             let mut cache = cache.lock();
             if cache.len() >= CACHED_ACCOUNTS_MAX {
                 cache.clear();

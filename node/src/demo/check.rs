@@ -7,7 +7,7 @@ use ethnum::I256;
 use reckoner_files::documents::{Document, SourceDocument};
 use reckoner_shard::base::money::{RATE_SCALE, Rate, SCALE, parse_scaled, print_scaled};
 use reckoner_shard::base::wide::{Rounding, divide, power_of_ten};
-use reckoner_shard::billing::bill::{BillBody, LineKind};
+use reckoner_shard::billing::body::bill::{BillBody, LineKind};
 use reckoner_shard::usage::record::UsageRecord;
 
 /// Decimals to which the source file rounds each row.

@@ -14,18 +14,20 @@ use super::screen::Screen;
 pub async fn keep_in(client: &Client, folder: &Path) -> Result<()> {
     let location = std::path::absolute(folder.join("archive"))?;
     std::fs::create_dir_all(&location)?;
-    let mut request = SetArchiveRequest::default();
-    request.location = location.display().to_string();
+    let request = SetArchiveRequest { location: location.display().to_string(), ..Default::default() };
     client.set_archive(request).await?;
     Ok(())
 }
 
 pub async fn check_bill(screen: &mut Screen, client: &Client, example: &Example, bill: &str) -> Result<()> {
     screen.step(&format!("Find the records behind line 1 of bill {bill}, by their made-up property `user`"));
-    let mut request = ListRecordsRequest::default();
-    (request.customer, request.bill) = (example.root.to_owned(), bill.to_owned());
-    request.by = vec!["user".to_owned()];
-    request.line = Some(1);
+    let mut request = ListRecordsRequest {
+        customer: example.root.to_owned(),
+        bill: bill.to_owned(),
+        by: vec!["user".to_owned()],
+        line: Some(1),
+        ..Default::default()
+    };
     let line = client.records(request.clone()).await?;
     for group in &line.groups {
         let records = count(group.records as usize, "record");

@@ -6,7 +6,7 @@ use anstream::println;
 use anstyle::{AnsiColor, Style};
 use indicatif::{ProgressBar, ProgressStyle};
 use reckoner_shard::base::money::{Money, checked_sum};
-use reckoner_shard::billing::bill::{BillBody, LineKind, Source};
+use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source};
 
 const BOLD: Style = Style::new().bold();
 const DIM: Style = Style::new().dimmed();

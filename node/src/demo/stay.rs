@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequestV2, UsageRowV2, VerdictKind};
+use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
 use reckoner_sdk::source::finding::Source;
 use reckoner_server::base::clock::{Clock, SystemClock};
 use reckoner_server::base::config::Config;
@@ -169,7 +169,7 @@ async fn history(
     for (index, cycle) in months.enumerate() {
         clock.set(Timestamp(cycle.end().0 + 5 * DAY + 6 * HOUR));
         let days = (cycle.start().0..cycle.end().0.min(today.0)).step_by(DAY as usize).map(Timestamp);
-        let rows: Vec<UsageRowV2> =
+        let rows: Vec<UsageRow> =
             days.flat_map(|day| town.iter().flat_map(move |own| own.usage(day, 1, today))).collect();
         screen.step(&format!(
             "{cycle}: push {} usage records{}",
@@ -232,7 +232,7 @@ async fn live(client: &Client, town: &[Customer]) -> Result<()> {
     for round in 0_u64.. {
         let now = SystemClock.now();
         let awake = (0..).zip(town).filter(|(number, _)| *number == 0 || number % 10 == round % 10);
-        let mut rows: Vec<UsageRowV2> = awake.flat_map(|(_, own)| own.usage(now, LIVE_PARTS, now)).collect();
+        let mut rows: Vec<UsageRow> = awake.flat_map(|(_, own)| own.usage(now, LIVE_PARTS, now)).collect();
         if let Some(row) = rows.last().filter(|_| round % MISTAKE_ROUNDS == 0) {
             let mut wrong = row.clone();
             wrong.id = format!("mistake-{round}");
@@ -249,10 +249,9 @@ async fn live(client: &Client, town: &[Customer]) -> Result<()> {
 }
 
 /// Sends records; `None` if some have to be sent again, and an error if one is rejected.
-async fn push(client: &Client, rows: Vec<UsageRowV2>) -> Result<Option<()>> {
-    let mut request = PushRowsRequestV2::default();
-    (request.producer, request.rows) = (PRODUCER.to_owned(), rows);
-    let reply = client.push_rows_v2(request).await?;
+async fn push(client: &Client, rows: Vec<UsageRow>) -> Result<Option<()>> {
+    let request = PushRowsRequest { producer: PRODUCER.to_owned(), rows, ..Default::default() };
+    let reply = client.push_rows(request).await?;
     if let Some(verdict) = reply.verdicts.iter().find(|own| own.kind() == VerdictKind::Refused) {
         bail!("a record was rejected: {:?}", verdict.refusal);
     }

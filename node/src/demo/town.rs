@@ -1,7 +1,7 @@
 //! The customers of the demo's town: their documents, and what they use. All of it follows from their numbers, so every
 //! run shows the same town.
 
-use reckoner_sdk::proto::{UsageRow, UsageRowV2};
+use reckoner_sdk::proto::UsageRow;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use serde_json::{Value, json};
 
@@ -158,7 +158,7 @@ impl Customer {
     }
 
     /// What it uses at a time, for one of so many `parts` of the day.
-    pub fn usage(&self, at: Timestamp, parts: u64, today: Timestamp) -> Vec<UsageRowV2> {
+    pub fn usage(&self, at: Timestamp, parts: u64, today: Timestamp) -> Vec<UsageRow> {
         let (day, number) = (at.0.div_euclid(DAY) as u64, u64::from(self.number));
         let Ok(age) = u64::try_from(at.0.div_euclid(DAY) - self.first.start().0.div_euclid(DAY)) else {
             return Vec::new();
@@ -177,7 +177,7 @@ impl Customer {
             for (index, account) in (0..).zip(&self.accounts).filter(|_| is_used) {
                 let noise = 80 + draw(&[number, meter, index, at.0 as u64]) % 40;
                 let quantity = daily * self.size * trend * week * noise / 1_000_000 / (1 + 2 * index) / parts;
-                let mut row = UsageRowV2::from(UsageRow {
+                let row = UsageRow {
                     id: format!("{account}/{usage_type}/{}", at.0 / 1_000_000),
                     account: account.clone(),
                     service: service.to_owned(),
@@ -185,9 +185,9 @@ impl Customer {
                     region: REGIONS[(number + index) as usize % REGIONS.len()].to_owned(),
                     quantity: quantity.to_string(),
                     start_ns: at.0,
+                    properties: properties(&[number, meter, index, at.0 as u64]),
                     ..UsageRow::default()
-                });
-                row.properties = properties(&[number, meter, index, at.0 as u64]);
+                };
                 rows.extend((quantity > 0).then_some(row));
             }
         }

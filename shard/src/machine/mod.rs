@@ -1,25 +1,16 @@
 //! The machine: `(state, stamped entry, the blobs it names) -> outcomes`. Entries and outcomes as data and as bytes,
 //! the state, its views and snapshots.
 
-// One folder for each subject. Public modules keep the paths they were released with.
-mod changes;
-mod customers;
-mod encoding;
-mod invoicing;
-mod metering;
-mod moves;
-mod plain;
-mod receivables;
+pub mod changes;
+pub mod customers;
+pub mod encoding;
+pub mod invoicing;
+pub mod metering;
+pub mod moves;
+pub mod plain;
+pub mod receivables;
 #[cfg(test)]
 mod tests;
-
-pub use customers::{amendment, catalogues, enrolment, etags, hierarchies, profiles, roots};
-pub use encoding::{codec, snapshot, wire, wire_pages, wire_plain, wire_state};
-pub use invoicing::{archive, billing_runs, contents, cycles, due, fold_source, history};
-pub use metering::{epochs, ingest, producers, sealing};
-pub use moves::{level_outbox, slot_migration};
-pub use plain::{issued_month, plain_close, plain_extras, plain_fold, plain_forecast, plain_root};
-pub use receivables::{books_query, open_items, sellers};
 
 pub mod admissible;
 pub mod apply;
@@ -43,8 +34,3 @@ pub mod totals;
 
 #[cfg(test)]
 mod halted_test;
-
-#[doc(hidden)]
-pub use changes::proposal;
-#[doc(hidden)]
-pub use invoicing::{cycle_terms, wallets};

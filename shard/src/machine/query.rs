@@ -23,7 +23,6 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::fold_memory::share;
 use crate::billing::invoicing::cycle::{Cycles, Status};
-use crate::billing::invoicing::kind::Cause;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::pricing::document::Aggregation;
@@ -315,13 +314,6 @@ impl View {
     /// The cycles of a hierarchy: what is open, what was cut, its bills, its balances.
     pub fn cycles(&self, root: &AccountId) -> Result<Arc<Cycles>, Refusal> {
         Ok(self.root(root)?.cycles())
-    }
-
-    /// Whether the bill of what a customer has bought at once is due, or is being made.
-    pub fn awaits_purchase_bill(&self, root: &AccountId) -> Result<bool, Refusal> {
-        let row = self.root(root)?.row();
-        let due = || row.cycles.run_due(row.plan(self.stamp), self.stamp).map(|(_, cause)| cause);
-        Ok(row.cycles.run.as_ref().map(|run| run.cause.clone()).or_else(due) == Some(Cause::Purchases))
     }
 
     /// Where a cycle stands at the shard's time.

@@ -100,11 +100,6 @@ impl SplitBy {
     pub fn by_sku(&self) -> bool {
         self.0.contains(&SplitKey::Sku)
     }
-
-    /// True where a pool may span several payers of a hierarchy.
-    pub fn crosses_payers(&self) -> bool {
-        !self.0.iter().any(|key| matches!(key, SplitKey::Payer | SplitKey::Group | SplitKey::Account))
-    }
 }
 
 /// Units of several SKUs that are free before their ladders begin.

@@ -20,11 +20,6 @@ pub fn key_of_id(producer: &str, id: &[u8]) -> [u64; 2] {
     key(0, producer, id)
 }
 
-/// Its key of a numbered record that reached its slot out of order.
-pub fn key_of_number(producer: &str, number: u64) -> [u64; 2] {
-    key(1, producer, &number.to_le_bytes())
-}
-
 fn key(kind: u8, producer: &str, id: &[u8]) -> [u64; 2] {
     let hash = xxh3_128(&[&[kind, producer.len() as u8], producer.as_bytes(), id].concat());
     [hash as u64, (hash >> 64) as u64]

@@ -9,7 +9,7 @@ use reckoner_files::usage::UsageReader;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::money::print_scaled;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{Simulation, SimulationResult, simulate};
 use reckoner_shard::pricing::document::CatalogueDocument;

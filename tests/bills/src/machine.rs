@@ -8,18 +8,18 @@ use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, postings};
-use reckoner_shard::billing::codec::{body_hash, encode};
-use reckoner_shard::billing::cycle::BillHash;
+use reckoner_shard::billing::body::bill::{BillBody, postings};
+use reckoner_shard::billing::body::codec::{body_hash, encode};
 use reckoner_shard::billing::fold::fold;
+use reckoner_shard::billing::invoicing::cycle::BillHash;
 use reckoner_shard::billing::pro_forma::pro_forma;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::billing_runs::UsageSelection;
-use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_noted_usage_entry};
 use reckoner_shard::machine::command::{
     BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Effect, Outcome, UsageNotes, Verdict,
 };
-use reckoner_shard::machine::history::HistoryPage;
+use reckoner_shard::machine::encoding::codec::{decode_outcome, encode_commands, encode_noted_usage_entry};
+use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
+use reckoner_shard::machine::invoicing::history::HistoryPage;
 use reckoner_shard::machine::state::{Blobs, MACHINE_VERSION, State};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use reckoner_model::fold::case::Case;
-use reckoner_shard::billing::bill::{BillBody, LineKind, PricePart, Source};
+use reckoner_shard::billing::body::bill::{BillBody, LineKind, PricePart, Source};
 use reckoner_shard::billing::costs::daily_costs;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::FoldInput;

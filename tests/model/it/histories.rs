@@ -17,7 +17,7 @@ use reckoner_model::model::ledger::{SendMode, SentRecord};
 use reckoner_model::model::record::Row;
 use reckoner_model::model::series::{is_summed, list, text};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde_json::{Value, json};

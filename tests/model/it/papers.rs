@@ -17,10 +17,10 @@ use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_render::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::party::InvoiceLayout;
-use reckoner_shard::billing::bill::{BillBody, LineKind, drawn};
-use reckoner_shard::billing::codec::{body_hash, encode};
-use reckoner_shard::billing::kind::Refund;
-use reckoner_shard::billing::refund::{check_line, refund};
+use reckoner_shard::billing::adjustments::refund::{check_line, refund};
+use reckoner_shard::billing::body::bill::{BillBody, LineKind, drawn};
+use reckoner_shard::billing::body::codec::{body_hash, encode};
+use reckoner_shard::billing::invoicing::kind::Refund;
 
 /// How many in the quick suite.
 const BILLS: usize = 1_000;

@@ -7,7 +7,7 @@ use reckoner_render::export::run::{Piece, render};
 use reckoner_render::export::table::{Cell, Row};
 use reckoner_render::invoice::issued::Invoice;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

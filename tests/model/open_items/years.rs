@@ -8,7 +8,7 @@ use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BalanceChange, LineKind, Source};
+use reckoner_shard::billing::body::bill::{BalanceChange, LineKind, Source};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::grant_request::Benefit;
 use serde_json::{Value, json};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::{BillBody, Line, Source};
-use reckoner_shard::billing::cycle::{Cycles, Posting};
-use reckoner_shard::billing::kind::Kind;
-use reckoner_shard::billing::stage_amount::USED_SINCE;
+use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::clauses::stage_amount::USED_SINCE;
+use reckoner_shard::billing::invoicing::cycle::{Cycles, Posting};
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::pricing::order::Stage;
 

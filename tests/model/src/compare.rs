@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::billing::bill::{BillBody, Line as EngineLine, Source, postings};
+use reckoner_shard::billing::body::bill::{BillBody, Line as EngineLine, Source, postings};
 use reckoner_shard::usage::series::SeriesKey;
 
 use crate::model::bill::Bills;

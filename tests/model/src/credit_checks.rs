@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::pricing::order::Stage;
 

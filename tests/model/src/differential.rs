@@ -10,14 +10,14 @@ use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::{parse_scaled, print_scaled};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, postings};
-use reckoner_shard::billing::codec::{body_hash, encode};
-use reckoner_shard::billing::cycle::BillHash;
+use reckoner_shard::billing::body::bill::{BillBody, postings};
+use reckoner_shard::billing::body::codec::{body_hash, encode};
+use reckoner_shard::billing::invoicing::cycle::BillHash;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::command::{
     BatchVerdict, BilledRoot, Command, CommandOutcome, Done, FileProgress, NO_SERIES, Verdict,
 };
+use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::ids::ID_BYTES;

@@ -9,11 +9,11 @@ use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, render};
 use reckoner_render::invoice::issued::Invoice;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::{BillBody, LineKind, Source};
-use reckoner_shard::billing::codec::{body_hash, encode};
-use reckoner_shard::billing::cycle::post;
-use reckoner_shard::billing::kind::Refund;
-use reckoner_shard::billing::refund::refund;
+use reckoner_shard::billing::adjustments::refund::refund;
+use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source};
+use reckoner_shard::billing::body::codec::{body_hash, encode};
+use reckoner_shard::billing::invoicing::cycle::post;
+use reckoner_shard::billing::invoicing::kind::Refund;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 pub const RECEIVABLE: &str = "Assets:Receivable";

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::billing::bill::{BillBody, PricePart, Source};
+use reckoner_shard::billing::body::bill::{BillBody, PricePart, Source};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::pricing::catalogue::{Catalogue, Price};
 use reckoner_shard::pricing::document::{CatalogueDocument, RoundingAt};

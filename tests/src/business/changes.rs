@@ -6,10 +6,10 @@ use futures::FutureExt as _;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::client::Client;
-use reckoner_client::error::Error;
-use reckoner_client::proto::rpc::documents::PUT_CUSTOMER;
-use reckoner_client::proto::{
+use reckoner_sdk::client::Client;
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::rpc::documents::PUT_CUSTOMER;
+use reckoner_sdk::proto::{
     AddAccountRequest, GrantCreditRequest, JobReply, PutDocumentRequest, SetPriceRequest, ShowProfileRequest,
     SubmitRequest, UpdateProfileRequest,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reckoner_client::trust::credentials::Credentials;
+use reckoner_sdk::trust::credentials::Credentials;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;

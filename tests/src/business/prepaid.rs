@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::client::{Authorization, Client};
-use reckoner_client::error::Error;
-use reckoner_client::proto::{
+use reckoner_sdk::client::{Authorization, Client};
+use reckoner_sdk::error::Error;
+use reckoner_sdk::proto::{
     AllowanceReply, AllowanceRequest, CycleTotalsRequest, GrantCreditRequest, PushRowsRequest,
     ReleaseAuthorizationRequest, VerdictKind,
 };
-use reckoner_client::wire::usage::row;
+use reckoner_sdk::wire::usage::row;
 use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::usage::record::UsageRecord;

@@ -4,8 +4,8 @@
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_client::client::Client;
-use reckoner_client::proto::{CreateCustomerRequestV2, ReadCustomerAuditRequest, TopUpRequest};
+use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CreateCustomerRequest, ReadCustomerAuditRequest, TopUpRequest};
 use reckoner_shard::base::time::CycleId;
 
 use super::changes::{catalogue, put_customer, submit};
@@ -27,10 +27,10 @@ impl Wallet {
         let mut document = catalogue(NAME, first);
         document["issuer"] = serde_json::json!({ "name": NAME });
         submit(client, NAME.to_owned(), vec![document], "done").await?;
-        let mut request = CreateCustomerRequestV2::default();
+        let mut request = CreateCustomerRequest::default();
         [request.customer, request.catalogue, request.zone, request.close] =
             [NAME, NAME, "Europe/Berlin", "manual"].map(str::to_owned);
-        insist(async || client.create_customer_v2(request.clone()).await).await?;
+        insist(async || client.create_customer(request.clone()).await).await?;
         Ok(Wallet::default())
     }
 
@@ -39,7 +39,7 @@ impl Wallet {
             let (client, amount) = (world.client_from(random.random(), first), 10 + self.bought.len());
             let (id, amount) = (format!("order-{amount}"), format!("{amount}.00"));
             self.bought.push(amount.clone());
-            let request = TopUpRequest { customer: NAME.to_owned(), id, amount, prepayment: String::new() };
+            let request = TopUpRequest { customer: NAME.to_owned(), id, amount, ..Default::default() };
             async move { insist(async || client.top_up(request.clone()).await).await }
         });
         try_join_all(calls).await?;

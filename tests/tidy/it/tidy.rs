@@ -35,14 +35,13 @@ const PACKAGES: &[(&str, &str)] = &[
     ("client/intake", "shard sdk"),
     ("client/render", "shard sdk"),
     ("client/cli", "shard sdk files intake render"),
-    ("client", "sdk files intake render cli"),
     ("node/server", "shard raft sdk files intake render"),
     ("node", "shard raft sdk files cli server"),
-    ("bench", "shard client node"),
+    ("bench", "shard sdk files render server"),
     ("tests/tidy", ""),
     ("tests/bills", "shard"),
     ("tests/model", "shard render bills"),
-    ("tests", "shard raft client node bills model"),
+    ("tests", "shard raft sdk files intake render cli server bills model"),
 ];
 
 /// The floors inside shard, from the ground up: a file may import from its own floor and from those below.
@@ -228,7 +227,7 @@ fn packages_depend_only_on_lower_layers() {
 
     // The pure tests stay quick only while they compile neither the server nor the command line.
     for package in ["shard", "tests/tidy", "tests/bills", "tests/model"] {
-        let slow = ["reckoner-raft", "reckoner-server", "reckoner-node", "reckoner-cli", "reckoner-client"];
+        let slow = ["reckoner-raft", "reckoner-server", "reckoner-node", "reckoner-cli"];
         let wrong = dependencies(package, "[dev-dependencies]").into_iter().filter(|name| slow.contains(&&**name));
         found.extend(wrong.map(|name| format!("{package}/Cargo.toml: {name}; move the test to tests/it")));
     }
@@ -278,18 +277,14 @@ fn absolute_paths<'s>(file: &str, lines: impl Iterator<Item = &'s str>) -> Vec<V
     found
 }
 
-/// The file that a path leads to: its longest prefix that is a file, or a re-exported file of a subfolder.
+/// The file that a path leads to: its longest prefix that is a file.
 fn file_of<'f>(files: &BTreeSet<&'f str>, package: &str, path: &[String]) -> Option<&'f str> {
     let file = |count: usize| format!("{package}/src/{}.rs", path[..count].join("/"));
-    let direct = (1..=path.len()).rev().find_map(|count| files.get(file(count).as_str()).copied());
-    direct.or_else(|| {
-        let (folder, name) = (format!("{package}/src/{}/", path.first()?), format!("/{}.rs", path.get(1)?));
-        files.iter().copied().find(|file| file.starts_with(&folder) && file.ends_with(&name))
-    })
+    (1..=path.len()).rev().find_map(|count| files.get(file(count).as_str()).copied())
 }
 
 #[test]
-fn imports_are_followed_through_inline_modules_and_re_exports() {
+fn imports_are_followed_through_inline_modules() {
     let code = ["pub mod command {", "    Enrol(super::super::plain::Enrol),", "}", "use super::values::hash;"];
     let paths: Vec<String> = absolute_paths("a/wire.rs", code.into_iter()).iter().map(|path| path.join("::")).collect();
     assert_eq!(paths, ["a::plain::Enrol", "a::values::hash"]);
@@ -298,7 +293,6 @@ fn imports_are_followed_through_inline_modules_and_re_exports() {
     let file = |path: &str| file_of(&files, "p", &path.split("::").map(str::to_owned).collect::<Vec<_>>());
     assert_eq!(file("a::state::State"), Some("p/src/a/state.rs"));
     assert_eq!(file("a::metering::ingest::count"), Some("p/src/a/metering/ingest.rs"));
-    assert_eq!(file("a::ingest::count"), Some("p/src/a/metering/ingest.rs"));
     assert_eq!(file("a::Other"), None);
 }
 

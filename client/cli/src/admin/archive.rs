@@ -58,10 +58,13 @@ pub(crate) async fn run(command: ArchiveCommand, globals: &Globals, out: &Out) -
 }
 
 async fn set(arguments: SetArguments, globals: &Globals, out: &Out) -> Result<ArchiveStatus, Error> {
-    let mut request = SetArchiveRequest::default();
-    request.location = absolute(&arguments.location)?;
-    request.copy_from = arguments.copy_from.as_deref().map(absolute).transpose()?.unwrap_or_default();
-    (request.keep_months, request.cancel_copy) = (arguments.keep_months, arguments.cancel_copy);
+    let request = SetArchiveRequest {
+        location: absolute(&arguments.location)?,
+        copy_from: arguments.copy_from.as_deref().map(absolute).transpose()?.unwrap_or_default(),
+        keep_months: arguments.keep_months,
+        cancel_copy: arguments.cancel_copy,
+        ..Default::default()
+    };
 
     let client = globals.connect().await?;
     let status = client.set_archive(request).await?;

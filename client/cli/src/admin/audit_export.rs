@@ -24,8 +24,7 @@ pub(super) async fn run(
     export_customers(&client, since).await?;
     while after < newest {
         let mut page = client.audit(after).await?;
-        // A node of an older release does not state its oldest entry.
-        let oldest = if page.oldest == 0 { page.first } else { page.oldest };
+        let oldest = page.oldest;
         if after == 0 && oldest > 1 {
             out.say(&format!("the export starts at entry {oldest}, because earlier entries have expired"));
         } else if oldest > after + 1 {
@@ -73,11 +72,7 @@ async fn export_customers(client: &Client, since: Option<Timestamp>) -> Result<(
     let mut request = ReadCustomerAuditRequest { since_ns: since.map(|since| since.0), ..Default::default() };
     let mut records = CustomerRecords::default();
     loop {
-        let page = match client.customer_audit(request.clone()).await {
-            // A cluster keeps no such records while it has a node of an older release.
-            Err(error) if error.is_unimplemented() => return Ok(()),
-            page => page?,
-        };
+        let page = client.customer_audit(request.clone()).await?;
         page.lines.iter().for_each(|line| records.add(line));
         print(&page.lines)?;
         if page.next_page_token.is_empty() {

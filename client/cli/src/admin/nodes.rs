@@ -240,8 +240,7 @@ pub fn node_row(node: proto::NodeStatus) -> NodeRow {
         state: node.state,
         replicas: node.replicas,
         zone: node.zone,
-        // An older release reports no weight.
-        weight: node.weight.max(1),
+        weight: node.weight,
     }
 }
 

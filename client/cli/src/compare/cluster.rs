@@ -15,7 +15,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::placement::{SLOTS, slot_of};
 use reckoner_shard::pricing::document::CatalogueDocument;
 

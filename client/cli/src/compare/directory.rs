@@ -10,7 +10,7 @@ use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::Item;
+use reckoner_shard::billing::body::bill::Item;
 use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
 use reckoner_shard::pricing::document::CatalogueDocument;
 

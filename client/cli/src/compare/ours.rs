@@ -11,7 +11,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::power_of_ten;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 
 use super::directory::Directory;
 

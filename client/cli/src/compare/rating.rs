@@ -8,7 +8,7 @@ use reckoner_shard::account::document::{AccountDocument, Close, Grace, Hierarchy
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::pricing::document::CatalogueDocument;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use prost::Message;
 use reckoner_files::backup::layout::{BackupReader, CATALOGUES, FileRow, MANIFEST, ShardRow, damaged, failed};
-use reckoner_files::db8d293::{is_manifest, translate_json_document};
+use reckoner_files::db8d293::is_manifest;
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::placement::SLOTS;
@@ -127,8 +127,8 @@ impl OldBackup {
         let read = |hash: &&[u8]| {
             let json =
                 texts.get(*hash).ok_or_else(|| self.damaged(format!("the catalogue {} is missing", hex(hash))))?;
-            let translated = translate_json_document("Catalogue", json);
-            CatalogueDocument::from_json(translated.as_deref().unwrap_or(json)).map_err(|error| self.damaged(error))
+            let translated = super::old_names::translate(json).map_err(|error| self.damaged(error))?;
+            CatalogueDocument::from_json(&translated).map_err(|error| self.damaged(error))
         };
         hashes.iter().map(read).collect()
     }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
-use reckoner_files::db8d293::translate_json_document;
 use reckoner_files::originals::{self, OriginalBill, Originals};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
@@ -16,8 +15,8 @@ use reckoner_shard::base::wide::power_of_ten;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::contract::commitment::YEAR;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::wire::{Bill, Posting};
-use reckoner_shard::machine::wire_state::{Archive, ArchivedSeries, CounterCell, Observation};
+use reckoner_shard::machine::encoding::wire::{Bill, Posting};
+use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries, CounterCell, Observation};
 
 use super::backup::OldBackup;
 use super::image::{ARCHIVED, CARRIED, Cycles, LANES, Slot};
@@ -41,9 +40,9 @@ impl<'a> OldCustomer<'a> {
     pub fn all_of(backup: &'a OldBackup, slot: &'a Slot) -> Result<Vec<OldCustomer<'a>>, Error> {
         let mut all = Vec::new();
         for root in &slot.roots {
-            let contract = |own: &reckoner_shard::machine::wire_state::Contract| {
-                let translated = translate_json_document("Contract", &own.document);
-                let document = ContractDocument::from_json(translated.as_deref().unwrap_or(&own.document)).ok()?;
+            let contract = |own: &reckoner_shard::machine::encoding::wire_state::Contract| {
+                let translated = super::old_names::translate(&own.document).ok()?;
+                let document = ContractDocument::from_json(&translated).ok()?;
                 Some((CycleId::from_ordinal(own.effective)?, document))
             };
             let unreadable = || backup.damaged(format!("customer '{}' cannot be read", root.hierarchy.root));

@@ -2,8 +2,8 @@
 //! since are taken from the current format.
 
 use prost::Message;
-use reckoner_shard::machine::wire::{Bill, FileProgress, Posting};
-use reckoner_shard::machine::wire_state::{
+use reckoner_shard::machine::encoding::wire::{Bill, FileProgress, Posting};
+use reckoner_shard::machine::encoding::wire_state::{
     BillingRun, Contract, CounterCell, Hierarchy, IdHour, LateUsage, Meter, MeteredDimensions, Observation,
 };
 

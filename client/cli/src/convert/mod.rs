@@ -5,4 +5,5 @@ pub mod backup;
 pub mod customer;
 pub mod data_directory;
 mod image;
+mod old_names;
 pub mod producers;

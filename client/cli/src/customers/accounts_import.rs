@@ -9,7 +9,7 @@ use reckoner_files::documents::{expand, load};
 use reckoner_files::standard::{self, IMPORT_ROWS_MAX};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{CreateCustomerRequestV2, ImportCustomersRequest, ImportCustomersRequestV2};
+use reckoner_sdk::proto::{CreateCustomerRequest, ImportCustomersRequest};
 use reckoner_sdk::wire::profiles::IMPORT_BYTES_MAX;
 use reckoner_shard::account::document::Grace;
 use reckoner_shard::base::id::CatalogueName;
@@ -116,7 +116,7 @@ pub(super) async fn import(
     let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));
     let total = total.map_err(|error| input.failed(&error))?;
     let mut notes = input.notes.clone();
-    let lines = customer_rows::customers_v2(&input, &arguments.read, &mut notes).map_err(failed)?;
+    let lines = customer_rows::customers(&input, &arguments.read, &mut notes).map_err(failed)?;
     let mut lines = lines.map(|(line, row)| (line, row.map_err(|why| advise(&why)))).peekable();
     notes.iter().for_each(|note| out.warn(&advise(note)));
     let (client, mut report) = (globals.connect().await?, ImportReport::default());
@@ -125,7 +125,7 @@ pub(super) async fn import(
     while lines.peek().is_some() && sent.is_ok() {
         let some = next_lines(&mut lines);
         bar.inc(some.len() as u64);
-        sent = send(&client, terms.clone().into(), some, &mut report).await;
+        sent = send(&client, terms.clone(), some, &mut report).await;
         if report.refused.len() >= REFUSED_MAX && lines.peek().is_some() {
             sent = Err(input
                 .failed(&format!("{} rows were rejected, so the remaining rows were not sent", report.refused.len())));
@@ -144,7 +144,7 @@ pub(super) async fn import(
 }
 
 /// The lines for one request. It stops at half the size limit, which leaves room for the last row.
-fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequestV2>>) -> Vec<Line<CreateCustomerRequestV2>> {
+fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequest>>) -> Vec<Line<CreateCustomerRequest>> {
     let (mut some, mut bytes) = (Vec::new(), 0);
     while some.len() < IMPORT_ROWS_MAX
         && bytes < IMPORT_BYTES_MAX / 2
@@ -158,8 +158,8 @@ fn next_lines(lines: &mut impl Iterator<Item = Line<CreateCustomerRequestV2>>) -
 
 async fn send(
     client: &Client,
-    mut request: ImportCustomersRequestV2,
-    lines: Vec<Line<CreateCustomerRequestV2>>,
+    mut request: ImportCustomersRequest,
+    lines: Vec<Line<CreateCustomerRequest>>,
     report: &mut ImportReport,
 ) -> Result<(), Error> {
     let mut numbers = Vec::new();
@@ -176,7 +176,7 @@ async fn send(
         }
     }
 
-    for (line, own) in numbers.into_iter().zip(client.import_customers_v2(request).await?.customers) {
+    for (line, own) in numbers.into_iter().zip(client.import_customers(request).await?.customers) {
         match own.refusal {
             Some(why) => {
                 report.refused.push(RefusedRow { line, customer: own.customer, reason: why.reason, detail: why.detail })

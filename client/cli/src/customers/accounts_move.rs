@@ -12,7 +12,6 @@ use reckoner_shard::placement::slot_of;
 use serde::Serialize;
 
 use super::documents::wait;
-use super::preview;
 use crate::output::{Out, shell_word};
 use crate::{Exit, Globals};
 
@@ -103,7 +102,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let source = format!("move of {account}");
     let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source };
     if arguments.plan {
-        preview::ask(vec![document], &client).await?;
+        client.check_documents(proto::CheckRequest { documents: vec![document] }).await?;
         show(&moved, out);
         out.say("nothing was changed; use --apply to move the account");
         return Ok(Exit::Differences);

@@ -1,6 +1,5 @@
 //! `validate` and `apply`: documents in files, checked here and applied as a job of the cluster.
 
-use std::borrow::Cow;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -125,11 +124,6 @@ struct StepRow {
     file: Option<String>,
 }
 
-/// `apply`: checks here first, then applies catalogues, hierarchies, contracts in this order, and waits for the job.
-pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    apply_documents(read_valid(files, out)?, globals, out).await
-}
-
 /// Reads the files that are to be applied, and shows their findings.
 pub(super) fn read_valid(files: &Files, out: &Out) -> Result<Folder, Error> {
     let folder = read_folder(&expand(&files.files)?)?;
@@ -149,6 +143,7 @@ pub(super) fn rank_of(document: &Document) -> u8 {
     }
 }
 
+/// Applies catalogues, hierarchies and contracts in this order, and waits for the job.
 pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let Folder { mut documents, findings, .. } = folder;
     counterparts::complete(&mut documents.clone(), &findings, &globals.connect().await?, out).await?;
@@ -199,18 +194,10 @@ pub(super) fn wire<'d>(documents: impl IntoIterator<Item = &'d SourceDocument>) 
 }
 
 async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
-    let (job, mut documents) = (uuid::Uuid::now_v7().to_string(), Cow::from(documents));
-    let wait_ms = JOB_WAIT.as_millis() as u32;
-    match client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(&*documents), wait_ms }).await {
-        // Nodes before 0.3.0 take only complete catalogues.
-        Err(error) if error.is_unknown_call() => {
-            client.complete_plans(documents.to_mut(), counterparts::this_month()).await?;
-            client.apply(&job, wire(&*documents)).await?;
-        }
-        reply => drop(reply?),
-    }
+    let (job, wait_ms) = (uuid::Uuid::now_v7().to_string(), JOB_WAIT.as_millis() as u32);
+    client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(documents), wait_ms }).await?;
     let reply = wait(client, &job, Duration::from_secs(globals.timeout)).await?;
-    Ok(ApplyReport::new(job, &reply, &documents))
+    Ok(ApplyReport::new(job, &reply, documents))
 }
 
 /// Waits for a job's end, or as long as is said: how far it is by then.

@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest, SetAutoTopUpRequestV2,
-    StopAutoTopUpRequest, TopUpRequest, TopUpRequestV2,
+    EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply, SetAutoTopUpRequest, StopAutoTopUpRequest,
+    TopUpRequest,
 };
 use serde_json::json;
 
@@ -138,10 +138,8 @@ pub async fn run(command: GrantCommand, globals: &Globals, out: &Out) -> Result<
             ("ended grant", client.end_grant(EndGrantRequest { customer, id, until: field(until) }).await?)
         }
         GrantCommand::TopUp { target: PrepaymentArguments { customer, prepayment }, id, amount, after_payment } => {
-            let mut request =
-                TopUpRequestV2::from(TopUpRequest { customer, id, amount, prepayment: field(prepayment) });
-            request.after_payment = after_payment;
-            ("topped up prepayment", client.top_up_v2(request).await?)
+            let request = TopUpRequest { customer, id, amount, prepayment: field(prepayment), after_payment };
+            ("topped up prepayment", client.top_up(request).await?)
         }
         GrantCommand::AutoTopUp { target: PrepaymentArguments { customer, prepayment }, stop: true, .. } => {
             let request = StopAutoTopUpRequest { customer, prepayment: field(prepayment) };
@@ -156,10 +154,8 @@ pub async fn run(command: GrantCommand, globals: &Globals, out: &Out) -> Result<
             ..
         } => {
             let [amount, below, prepayment] = [amount, below, prepayment].map(field);
-            let mut request =
-                SetAutoTopUpRequestV2::from(SetAutoTopUpRequest { customer, amount, below, limit, prepayment });
-            request.after_payment = after_payment;
-            ("set automatic top-ups of prepayment", client.set_auto_top_up_v2(request).await?)
+            let request = SetAutoTopUpRequest { customer, amount, below, limit, prepayment, after_payment };
+            ("set automatic top-ups of prepayment", client.set_auto_top_up(request).await?)
         }
     };
     show(action, &reply, out);

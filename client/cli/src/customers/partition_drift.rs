@@ -67,7 +67,7 @@ impl Drift {
         for import in &partition.imports {
             let options = ImportOptions::default();
             let input = options.open(&import.file).map_err(failed)?;
-            let rows = customer_rows::customers_v2(&input, &options, &mut Vec::new()).map_err(failed)?;
+            let rows = customer_rows::customers(&input, &options, &mut Vec::new()).map_err(failed)?;
             let names: Vec<String> = rows.map(|(_, row)| row.map(|own| own.customer).unwrap_or_default()).collect();
             let existing =
                 names.len() - unknown_accounts(client, &Vec::from_iter(names.iter().map(String::as_str))).await?.len();

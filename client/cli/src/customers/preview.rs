@@ -5,18 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_files::documents::{Document, SourceDocument};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{self, CheckReply, CheckRequest};
+use reckoner_sdk::proto::CheckRequest;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::documents::{MERGED_DOCUMENTS_MAX, rank_of, wire};
-
-/// `None` if the node is older than 0.3.0.
-pub(super) async fn ask(documents: Vec<proto::Document>, client: &Client) -> Result<Option<CheckReply>, Error> {
-    match client.check_documents(CheckRequest { documents }).await {
-        Err(error) if error.is_unknown_call() => Ok(None),
-        reply => reply.map(Some),
-    }
-}
 
 /// The warnings that `apply` would give, or its error.
 pub(super) async fn check(documents: &[SourceDocument], client: &Client) -> Result<BTreeSet<String>, Error> {
@@ -34,9 +26,7 @@ pub(super) async fn check(documents: &[SourceDocument], client: &Client) -> Resu
     }
     let mut warnings = BTreeSet::new();
     for request in requests.into_iter().filter(|request| !request.is_empty()) {
-        let unchecked =
-            || vec!["the node runs an older release, which checks documents only when they are applied".into()];
-        warnings.extend(ask(wire(request), client).await?.map_or_else(unchecked, |reply| reply.warnings));
+        warnings.extend(client.check_documents(CheckRequest { documents: wire(request) }).await?.warnings);
     }
     Ok(warnings)
 }
@@ -50,9 +40,9 @@ pub(super) async fn merged_catalogues(
     if catalogues.is_empty() {
         return Ok(None);
     }
-    match ask(catalogues, client).await {
-        Ok(Some(reply)) => Ok(reply.catalogues.iter().map(|json| CatalogueDocument::from_json(json).ok()).collect()),
-        Ok(None) | Err(Error::Refused { .. }) => Ok(None),
+    match client.check_documents(CheckRequest { documents: catalogues }).await {
+        Ok(reply) => Ok(reply.catalogues.iter().map(|json| CatalogueDocument::from_json(json).ok()).collect()),
+        Err(Error::Refused { .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }

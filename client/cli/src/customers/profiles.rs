@@ -3,8 +3,7 @@
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    CreateCustomerRequest, CreateCustomerRequestV2, CustomerProfile, ProfileReply, ShowProfileRequest,
-    UpdateProfileRequest, UpdateProfileRequestV2,
+    CreateCustomerRequest, CustomerProfile, ProfileReply, ShowProfileRequest, UpdateProfileRequest,
 };
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
 use reckoner_shard::account::document::Grace;
@@ -125,8 +124,8 @@ fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
 
 pub async fn run(command: ProfileCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let reply = match command {
-        ProfileCommand::Create(arguments) => globals.connect().await?.create_customer_v2(sign_up(*arguments)).await?,
-        ProfileCommand::Update(arguments) => globals.connect().await?.update_profile_v2(change(*arguments)).await?,
+        ProfileCommand::Create(arguments) => globals.connect().await?.create_customer(sign_up(*arguments)).await?,
+        ProfileCommand::Update(arguments) => globals.connect().await?.update_profile(change(*arguments)).await?,
         ProfileCommand::Show { customer } => return show(&customer, globals, out).await,
         ProfileCommand::List { search, accounts } => return accounts::list(&accounts, search, globals, out).await,
     };
@@ -142,7 +141,7 @@ pub async fn run(command: ProfileCommand, globals: &Globals, out: &Out) -> Resul
     Ok(Exit::Ok)
 }
 
-fn change(arguments: ProfileArguments) -> UpdateProfileRequestV2 {
+fn change(arguments: ProfileArguments) -> UpdateProfileRequest {
     let ProfileArguments {
         customer,
         name,
@@ -157,15 +156,24 @@ fn change(arguments: ProfileArguments) -> UpdateProfileRequestV2 {
         state,
     } = arguments;
     let (customer, metadata) = (customer.to_string(), metadata_out(&metadata.into_iter().collect()));
-    let released = UpdateProfileRequest { customer, name, email, address, country, tax_id, language, metadata };
-    let mut request = UpdateProfileRequestV2::from(released);
-    (request.city, request.postal_code, request.state) = (city, postal_code, state);
-    request
+    UpdateProfileRequest {
+        customer,
+        name,
+        email,
+        address,
+        country,
+        tax_id,
+        language,
+        metadata,
+        city,
+        postal_code,
+        state,
+    }
 }
 
-fn sign_up(arguments: CreateArguments) -> CreateCustomerRequestV2 {
+fn sign_up(arguments: CreateArguments) -> CreateCustomerRequest {
     let profile = change(arguments.profile);
-    let mut request = CreateCustomerRequestV2::from(CreateCustomerRequest {
+    CreateCustomerRequest {
         customer: profile.customer,
         name: profile.name.unwrap_or_default(),
         email: profile.email.unwrap_or_default(),
@@ -182,13 +190,14 @@ fn sign_up(arguments: CreateArguments) -> CreateCustomerRequestV2 {
         since: arguments.since.unwrap_or_default(),
         close: arguments.close,
         grace: arguments.grace.to_string(),
-    });
-    [request.zone, request.day, request.trial_until] =
-        [arguments.zone, arguments.day, arguments.trial_until].map(Option::unwrap_or_default);
-    [request.city, request.postal_code, request.state] =
-        [profile.city, profile.postal_code, profile.state].map(Option::unwrap_or_default);
-    request.at_once = arguments.at_once;
-    request
+        zone: arguments.zone.unwrap_or_default(),
+        day: arguments.day.unwrap_or_default(),
+        trial_until: arguments.trial_until.unwrap_or_default(),
+        city: profile.city.unwrap_or_default(),
+        postal_code: profile.postal_code.unwrap_or_default(),
+        state: profile.state.unwrap_or_default(),
+        at_once: arguments.at_once,
+    }
 }
 
 /// Adds the profile to the output of `accounts show`. An account that is not a customer has none.

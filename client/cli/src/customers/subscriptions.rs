@@ -4,8 +4,7 @@ use clap::{Args, Subcommand};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    ListSubscriptionsReply, SubscriptionPhase, SubscriptionReply, SubscriptionRequest, SubscriptionRequestV2,
-    SubscriptionSummary,
+    ListSubscriptionsReply, SubscriptionPhase, SubscriptionReply, SubscriptionRequest, SubscriptionSummary,
 };
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::contract::document::ContractDocument;
@@ -118,14 +117,13 @@ pub struct Common {
 pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     use SubscriptionsCommand::{Cancel, Change, End, List, Pause, Reinstate, Resume, Start};
     let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
-    let (plain, mut parent_id) = (SubscriptionRequest::default(), None);
+    let plain = SubscriptionRequest::default();
     let (action, common, own) = match command {
         List { customer, yaml: true, .. } => return as_written(&client, &customer, out).await,
         List { customer, phases, .. } => return list(&client, &customer, phases, out).await,
         Start { plan, common, seats, account, trial_until, at_once, parent } => {
-            parent_id = parent;
-            let (seats, account, trial_until) = (text(seats), text(account), text(trial_until));
-            ("start", common, SubscriptionRequest { plan, seats, account, trial_until, at_once, ..plain })
+            let [seats, account, trial_until, parent] = [seats, account, trial_until, parent].map(text);
+            ("start", common, SubscriptionRequest { plan, seats, account, trial_until, at_once, parent, ..plain })
         }
         Change { plan, common, seats, trial_until, settle } => {
             let [plan, seats, trial_until, settle] = [plan, seats, trial_until, settle].map(text);
@@ -141,9 +139,7 @@ pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) ->
     let (action, from, expect) = (action.to_owned(), text(from), text(expect));
     let request =
         SubscriptionRequest { customer: customer.to_string(), id, action, from, expect, dry_run, after_payment, ..own };
-    let mut request = SubscriptionRequestV2::from(request);
-    request.parent = text(parent_id);
-    show(&client.change_subscription_v2(request).await?, out);
+    show(&client.change_subscription(request).await?, out);
     Ok(Exit::Ok)
 }
 
@@ -188,8 +184,7 @@ async fn list(client: &Client, customer: &AccountId, as_phases: bool, out: &Out)
         out.json(&json!({ "customer": customer, "phases": rows(&phases), "subscriptions": subscriptions }));
     } else if phases.is_empty() && subscriptions.is_empty() {
         out.say(&format!("{customer} has no subscriptions"));
-    } else if as_phases || subscriptions.is_empty() {
-        // A node of an older release sends only phases.
+    } else if as_phases {
         out.table(&HEADER, &[4], phases.iter().map(cells).collect());
     } else {
         summary_table(&subscriptions, out);

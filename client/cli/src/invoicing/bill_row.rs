@@ -1,9 +1,9 @@
 //! The JSON form of a bill on the command line.
 
 use reckoner_shard::base::hash::hex;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::codec;
-use reckoner_shard::billing::view::BillView;
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::body::view::BillView;
 use serde::Serialize;
 
 use super::bill_table::Envelope;

@@ -8,8 +8,8 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::bill::{BillBody, bill_number};
-use reckoner_shard::billing::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
+use reckoner_shard::billing::body::bill::{BillBody, bill_number};
+use reckoner_shard::billing::body::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
 use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
 

@@ -7,8 +7,8 @@ use reckoner_sdk::proto;
 use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::explain::{Explanation, explain};
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::body::explain::{Explanation, explain};
 use serde::Serialize;
 
 pub use super::bill_row::BillRow;

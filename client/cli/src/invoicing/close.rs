@@ -11,7 +11,7 @@ use reckoner_sdk::proto;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
+use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
@@ -322,7 +322,7 @@ struct ClosedAll {
     shadow_bills: u64,
     left: Vec<LeftRow>,
     done: bool,
-    /// Absent if the cluster did not say, such as one of an older release.
+    /// Absent if the cluster did not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     unpriced_customers: Option<usize>,
 }

@@ -132,15 +132,11 @@ async fn all_customers(
     selection: Selection,
     bar: &ProgressBar,
 ) -> Result<CustomerExports, Error> {
-    if selection.customer.is_none() {
-        let (own, bar) = (Arc::new(InvoiceReader::new(reader.client.clone(), Offload::in_place())), bar.clone());
-        match read_slots(own, selection.clone(), 0..SLOTS, move |slots| bar.inc(slots.into())).await {
-            // A node of an earlier release is read customer by customer.
-            Err(error) if error.is_unimplemented() => (),
-            customers => return customers,
-        }
+    if selection.customer.is_some() {
+        return Ok(read_customers(reader, selection, |_| true));
     }
-    Ok(read_customers(reader, selection, |_| true))
+    let bar = bar.clone();
+    read_slots(Arc::new(reader), selection, 0..SLOTS, move |slots| bar.inc(slots.into())).await
 }
 
 async fn fill(mut files: OpenFiles, mut customers: CustomerExports, target: &Path) -> Result<OpenFiles, Error> {

@@ -13,7 +13,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{SimulateError, Simulation, simulate};

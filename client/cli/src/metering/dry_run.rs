@@ -143,8 +143,7 @@ async fn accepted(
     }
     for (positions, request) in by_shard.into_values() {
         let rejected = match records.client.check_usage(request).await {
-            // An older node lacks the call, and a restricted token may not make it.
-            Err(error) if error.is_unknown_call() => continue,
+            // A restricted token may not make the call.
             Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => continue,
             reply => reply?.rejected,
         };

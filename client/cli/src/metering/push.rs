@@ -108,9 +108,6 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
         }
     };
     sender.bar.finish_and_clear();
-    if sender.calendars.is_unsupported {
-        out.warn("the cluster is too old to report its customers' time zones, so each date was read as midnight UTC");
-    }
     push.locate(&outcome.problems);
     let exit = outcome.report(&input.name, sent.as_ref().err(), out);
     sent.map(|()| exit)
@@ -142,14 +139,10 @@ impl<'p> Push<'p> {
     /// Release `db8d293` identified the records of every file by line, even if they had ids. Returns the producer under
     /// which it counted this file, if the cluster was converted from that release.
     async fn inherited_producer(&self, known_by: KnownBy) -> Result<Option<ProducerId>, Error> {
-        let is_inherited = async |name: &str| match self.client.is_inherited(name).await {
-            Err(error) if error.is_unimplemented() => Ok(false),
-            answer => answer,
-        };
-        if !is_inherited(MARKER).await? {
+        if !self.client.is_inherited(MARKER).await? {
             return Ok(None);
         }
-        if !is_inherited(DONE_MARKER).await? {
+        if !self.client.is_inherited(DONE_MARKER).await? {
             return Err(Error::invalid(
                 "the cluster is only partly converted, so usage could count twice; finish 'reckoner convert' first",
             ));
@@ -159,7 +152,7 @@ impl<'p> Push<'p> {
         }
         let by_content = || FileLines { input: self.input, has_unterminated_record: false }.producer();
         let name = self.arguments.producer.clone().map_or_else(by_content, Ok)?;
-        Ok(is_inherited(&file_marker(name.as_str())).await?.then_some(name))
+        Ok(self.client.is_inherited(&file_marker(name.as_str())).await?.then_some(name))
     }
 
     /// Stops at an ignored column that a meter needs. With `--column` it only warns, as other columns are expected.

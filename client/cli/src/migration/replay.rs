@@ -8,7 +8,7 @@ use prost::Message as _;
 use reckoner_files::bundle::{Bundle, BundledBill, Documents, unhex};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{UpdateProfileRequest, UpdateProfileRequestV2};
+use reckoner_sdk::proto::UpdateProfileRequest;
 use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_sdk::wire::profiles::metadata_out;
 use reckoner_shard::account::document::HierarchyDocument;
@@ -16,7 +16,7 @@ use reckoner_shard::base::id::WaveName;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::machine::wire_state::Archive;
+use reckoner_shard::machine::encoding::wire_state::Archive;
 use serde_json::json;
 
 use crate::output::{Out, count};
@@ -217,11 +217,21 @@ impl Replay<'_> {
             self.file.profile.clone();
         let [name, email, country, tax_id, language] = [name, email, country, tax_id, language].map(Some);
         let (customer, metadata) = (self.file.customer.to_string(), metadata_out(&metadata));
-        let request = UpdateProfileRequest { customer, name, email, address, country, tax_id, language, metadata };
-        let mut request = UpdateProfileRequestV2::from(request);
-        [request.city, request.postal_code, request.state] =
-            [city, postal_code, state].map(|text| (!text.is_empty()).then_some(text));
-        self.client.update_profile_v2(request).await.map(drop)
+        let [city, postal_code, state] = [city, postal_code, state].map(|text| (!text.is_empty()).then_some(text));
+        let request = UpdateProfileRequest {
+            customer,
+            name,
+            email,
+            address,
+            country,
+            tax_id,
+            language,
+            metadata,
+            city,
+            postal_code,
+            state,
+        };
+        self.client.update_profile(request).await.map(drop)
     }
 }
 

@@ -6,8 +6,7 @@ use clap::Subcommand;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    ListPaymentsRequest, PayBackRequest, PayRequest, Payment, ReceiveRequest, ReceiveRequestV2, ReconcileRequest,
-    ReportPaymentRequest,
+    ListPaymentsRequest, PayBackRequest, PayRequest, Payment, ReceiveRequest, ReconcileRequest, ReportPaymentRequest,
 };
 use serde_json::json;
 
@@ -43,20 +42,9 @@ pub enum PaymentsCommand {
         #[arg(long, value_name = "KEY")]
         reference: String,
     },
-    /// `receive` without a value date, for programs that build a command themselves.
-    #[command(skip)]
-    Receive {
-        items: Vec<String>,
-        whose: PayerArguments,
-        amount: String,
-        reference: String,
-        currency: Option<String>,
-        bank: bool,
-    },
     /// Record a payment that was received outside Reckoner, such as cash or a cheque
-    #[command(name = "receive")]
     #[non_exhaustive]
-    ReceiveOn {
+    Receive {
         /// Bills or other ledger items to apply the money to first
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
@@ -150,16 +138,9 @@ pub async fn run(command: PaymentsCommand, globals: &Globals, out: &Out) -> Resu
             let (customer, payer) = whose.names();
             client.pay(PayRequest { customer, payer, reference, items }).await?
         }
-        PaymentsCommand::Receive { items, whose, amount, reference, currency, bank } => {
-            let ((customer, payer), currency) = (whose.names(), text(currency));
-            client.receive(ReceiveRequest { customer, payer, reference, amount, currency, items, bank }).await?
-        }
-        PaymentsCommand::ReceiveOn { items, whose, amount, reference, currency, bank, date } => {
-            let ((customer, payer), currency) = (whose.names(), text(currency));
-            let mut request =
-                ReceiveRequestV2::from(ReceiveRequest { customer, payer, reference, amount, currency, items, bank });
-            request.date = text(date);
-            client.receive_v2(request).await?
+        PaymentsCommand::Receive { items, whose, amount, reference, currency, bank, date } => {
+            let ((customer, payer), currency, date) = (whose.names(), text(currency), text(date));
+            client.receive(ReceiveRequest { customer, payer, reference, amount, currency, items, bank, date }).await?
         }
         PaymentsCommand::PayBack { whose, reference, amount, currency, by_hand, bank } => {
             let ((customer, payer), amount, currency) = (whose.names(), text(amount), text(currency));

@@ -13,8 +13,8 @@ use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::archive::ARCHIVE_FORMAT;
-use reckoner_shard::machine::wire_state::{Archive, ArchivedSeries};
+use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries};
+use reckoner_shard::machine::invoicing::archive::ARCHIVE_FORMAT;
 
 use super::state::CustomerState;
 

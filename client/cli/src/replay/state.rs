@@ -11,7 +11,7 @@ use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::pricing::document::{CatalogueDocument, WaveState};
 use serde::Serialize;

@@ -15,7 +15,7 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BackupReply, PauseJobsRequest};
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -112,17 +112,13 @@ pub(super) async fn capture(
     }
 }
 
-/// Starts or renews the pause. A cluster of an earlier release cannot pause, so its backup needs a quiet moment.
+/// Starts or renews the pause.
 async fn pause(client: &Client) -> Result<BackupReply, Error> {
-    match client.pause_jobs(PauseJobsRequest::default()).await {
-        Err(error) if error.is_unimplemented() => client.backup(false).await,
-        reply => reply,
-    }
+    client.pause_jobs(PauseJobsRequest::default()).await
 }
 
 async fn end_pause(client: &Client) {
-    let mut request = PauseJobsRequest::default();
-    request.end = true;
+    let request = PauseJobsRequest { end: true, ..Default::default() };
     // If this fails, the pause expires by itself.
     let _ = client.with_deadline(RENEWAL_INTERVAL).pause_jobs(request).await;
 }

@@ -10,7 +10,7 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::contents::{ContentId, named_by_page};
+use reckoner_shard::machine::invoicing::contents::{ContentId, named_by_page};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::pricing::catalogue::Catalogue;

@@ -9,7 +9,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 

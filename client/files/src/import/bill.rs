@@ -33,11 +33,6 @@ struct BillRates {
     currencies: BTreeSet<String>,
 }
 
-/// Reads CUR or FOCUS files. Rows in another currency than the wanted one are left out.
-pub fn read_bills(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
-    read_bills_with(files, pick, &BillOptions::default())
-}
-
 /// The same with options, which also let it read a table with mapped columns.
 pub fn read_bills_with(files: &[PathBuf], pick: &Pick, options: &BillOptions) -> Result<List, Error> {
     let (mut rates, mut origins, mut notes) = (BillRates::default(), Vec::new(), Vec::new());

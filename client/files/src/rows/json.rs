@@ -158,18 +158,6 @@ impl FieldMapping {
         let mapper = RowMapper::new(&self.clone().into(), None);
         mapper.complete(written, &|_, text| read_number(text, mapper.mark, || false), |row| take(row.fields)).flatten()
     }
-
-    /// The same for a JSON object. A name with dots leads into objects, and members without a field are left out.
-    pub fn apply_to_json<T>(
-        &self,
-        text: &[u8],
-        take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
-    ) -> serde_json::Result<Result<T, String>> {
-        // Any mapped column makes the reader ignore unknown members.
-        let mut options = ReadOptions::from(self.clone());
-        options.columns.extend(self.columns.is_empty().then(|| "id=id".parse().ok()).flatten());
-        RowMapper::new(&options, None).read_json(text, take).map(RowOutcome::flatten)
-    }
 }
 
 fn member<'t>(object: &Object<'t>, path: &str) -> Option<&'t RawValue> {

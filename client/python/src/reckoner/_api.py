@@ -133,7 +133,7 @@ class UnpricedUsage:
     region: str
     quantity: Decimal
     reason: str
-    attributes: list[Attribute] | None = None
+    attributes: list[Attribute]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -343,7 +343,7 @@ class ListSubscriptionsReply:
     """A customer's subscriptions."""
 
     phases: list[SubscriptionPhase]
-    subscriptions: list[SubscriptionSummary] | None = None
+    subscriptions: list[SubscriptionSummary]
     next_page_token: str | None = None
 
 
@@ -487,11 +487,11 @@ class AllowanceReply:
 
     cycle: str
     allowances: list[AllowanceRow]
-    plans: list[CurrentPlan] | None = None
-    features: Any | None = None
-    caps: list[AllowanceRow] | None = None
-    holds: list[UsageHold] | None = None
-    hold_count: int | None = None
+    plans: list[CurrentPlan]
+    features: Any
+    caps: list[AllowanceRow]
+    holds: list[UsageHold]
+    hold_count: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1291,7 +1291,7 @@ class Token:
     created_at: datetime | None = None
     created_by: str
     expires_at: datetime | None = None
-    allow: list[str] | None = None
+    allow: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,7 +11,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Period, SECOND, Timestamp};
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::Source;
+use reckoner_shard::billing::body::bill::Source;
 use reckoner_shard::books::revenue::FeeTime;
 
 use super::pieces::{FeePeriod, fee_times, pieces, spread};

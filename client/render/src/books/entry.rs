@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::{Event, EventKind};
 use reckoner_shard::books::journal::RECEIVABLE;
 use reckoner_shard::books::ledger::ItemKey;
+use reckoner_shard::books::notify::event::{Event, EventKind};
 
 /// An event that moves money, issues a bill or changes its open amount.
 #[derive(Clone, Debug)]

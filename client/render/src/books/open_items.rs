@@ -9,8 +9,8 @@ use reckoner_sdk::proto::PastOpenItem;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::EventKind;
 use reckoner_shard::books::ledger::ItemKey;
+use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 

@@ -8,7 +8,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::EventKind;
+use reckoner_shard::books::notify::event::EventKind;
 
 use super::ended_fees::{Corrections, EndedFees, has_long_fee};
 use super::entry::{BillDetail, Entry};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::billing::bill::{Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
 use reckoner_shard::billing::sales::is_proceeds;
 use reckoner_shard::books::revenue::FeeTime;
 

@@ -4,8 +4,8 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BalanceRollForward, BooksSum};
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::books::event::EventKind;
 use reckoner_shard::books::journal::RECEIVABLE;
+use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::period::{DayRange, month_of};

@@ -50,8 +50,7 @@ impl Books {
     }
 
     pub(crate) fn without_locks(client: &Client, period: DayRange) -> Books {
-        let mut request = BooksPartRequest::default();
-        request.period = period.to_string();
+        let request = BooksPartRequest { period: period.to_string(), ..Default::default() };
         Books { client: client.clone(), period, request, rows_max: usize::MAX }
     }
 

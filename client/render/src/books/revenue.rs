@@ -7,8 +7,8 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::billing::bill::Source;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::Source;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::books::revenue::FeeTime;
 
 use super::pieces::{Piece, fee_times, pieces, spread};

@@ -7,10 +7,10 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::books::cash::payment::{Direction, PaymentState};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::EventKind;
 use reckoner_shard::books::journal::RECEIVABLE;
-use reckoner_shard::books::payment::{Direction, PaymentState};
+use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::exchange::Conversion;

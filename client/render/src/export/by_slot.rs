@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
 use reckoner_sdk::client::ReportParts;
@@ -14,23 +14,11 @@ use reckoner_sdk::task;
 use tokio::sync::mpsc;
 
 use super::dataset::Dataset;
-use super::run::{CUSTOMERS_AT_ONCE, Chunk, CustomerExports, Selection, chunks, read_part};
+use super::run::{CUSTOMERS_AT_ONCE, CustomerExports, Selection, read_part};
 use crate::invoice::fetch::InvoiceReader;
 
 /// An export is sorted by customer if its bills fit in so many bytes: about 20,000 small customers.
 const SORTED_BYTES_MAX: usize = 64 << 20;
-
-/// A chunk for each customer, in the order of their IDs. A large export is in the order of their slots first.
-/// `progress` is told how many more slots were read. After an error the export is incomplete.
-pub async fn export_slots(
-    reader: Arc<InvoiceReader>,
-    selection: Selection,
-    slots: Range<u16>,
-    progress: impl Fn(u32) + Send + 'static,
-) -> Result<BoxStream<'static, Result<Chunk, Error>>, Error> {
-    let (offload, datasets) = (reader.offload.clone(), selection.datasets.clone());
-    Ok(chunks(read_slots(reader, selection, slots, progress).await?, offload, datasets))
-}
 
 /// [`export_slots`] without the rendering.
 #[doc(hidden)]

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::ClauseId;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::attribute::prorata;
-use reckoner_shard::billing::bill::{Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
+use reckoner_shard::billing::rating::attribute::prorata;
 use reckoner_shard::pricing::order::Stage;
 
 use crate::invoice::issued::{Invoice, kind_of};

@@ -10,7 +10,7 @@ use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::BalanceChange;
+use reckoner_shard::billing::body::bill::BalanceChange;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::balance::BalanceKind::{self, Forfeited, Prepayment, Purchase, Refunded, RefundedUse};
 use reckoner_shard::contract::terms::{Contract, Mechanism};

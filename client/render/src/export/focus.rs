@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate};
 use reckoner_shard::base::time::{Period, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::bill::{Item, Line, Source, Tier};
-use reckoner_shard::billing::view::LineView;
+use reckoner_shard::billing::body::bill::{Item, Line, Source, Tier};
+use reckoner_shard::billing::body::view::LineView;
 use reckoner_shard::pricing::order::Stage;
 use serde_json::{Map, json};
 

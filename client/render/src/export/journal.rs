@@ -7,7 +7,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::FIRST_MACHINE;
+use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;

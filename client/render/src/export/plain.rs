@@ -5,8 +5,8 @@ use reckoner_sdk::proto::UsageCounter;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::Line;
-use reckoner_shard::billing::view::LineView;
+use reckoner_shard::billing::body::bill::Line;
+use reckoner_shard::billing::body::view::LineView;
 use serde_json::{Map, Value};
 
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};

@@ -8,8 +8,8 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
-use reckoner_shard::billing::attribute::prorata;
-use reckoner_shard::billing::bill::{BillBody, Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, Source};
+use reckoner_shard::billing::rating::attribute::prorata;
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::pricing::order::Stage;
 

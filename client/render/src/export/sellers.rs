@@ -6,7 +6,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::LineKind;
+use reckoner_shard::billing::body::bill::LineKind;
 use reckoner_shard::billing::sales::{MARKETPLACE, is_proceeds, net_amounts};
 
 use crate::invoice::issued::Invoice;

@@ -26,8 +26,6 @@ mod skip;
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use reckoner_sdk::proto::StatementLine;
     use serde_json::json;
 
@@ -54,10 +52,7 @@ mod tests {
 
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, pdf(&statement, &issuer, &recipient).unwrap()).unwrap();
-        let Ok(output) = Command::new("pdftotext").arg("-layout").arg(file.path()).arg("-").output() else {
-            skip::missing_tool("pdftotext is not installed, so the pages are not checked");
-            return None;
-        };
+        let output = skip::program("pdftotext")?.arg("-layout").arg(file.path()).arg("-").output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         Some(text.split_terminator('\u{c}').map(|page| Vec::from_iter(page.split_whitespace()).join(" ")).collect())
     }

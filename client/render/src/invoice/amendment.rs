@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::{CycleId, Period};
-use reckoner_shard::billing::bill::{BalanceChange, BillBody, Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::contract::document_tax::TaxRateDocument;
 use reckoner_shard::usage::series::SeriesKey;

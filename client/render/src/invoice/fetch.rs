@@ -16,7 +16,7 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;

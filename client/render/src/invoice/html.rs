@@ -7,8 +7,8 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::Period;
-use reckoner_shard::billing::bill::{Line, Source};
-use reckoner_shard::billing::view::LineView;
+use reckoner_shard::billing::body::bill::{Line, Source};
+use reckoner_shard::billing::body::view::LineView;
 use reckoner_shard::pricing::order::Stage;
 
 use super::compact_html;

@@ -13,12 +13,12 @@ use reckoner_shard::base::party::{
 };
 use reckoner_shard::base::time::{DAY, Period, Timestamp};
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
-use reckoner_shard::billing::paid_terms::AT_RATE_OF_THEN;
-use reckoner_shard::billing::refund::ALREADY_REFUNDED;
-use reckoner_shard::billing::return_stage::GOES_BACK;
+use reckoner_shard::billing::adjustments::paid_terms::AT_RATE_OF_THEN;
+use reckoner_shard::billing::adjustments::refund::ALREADY_REFUNDED;
+use reckoner_shard::billing::adjustments::return_stage::GOES_BACK;
+use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
+use reckoner_shard::books::cash::settlement::{Settlement, SettlementMethod};
 use reckoner_shard::books::fee_shares::FeeShares;
-use reckoner_shard::books::settlement::{Settlement, SettlementMethod};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::currency::Exchange;
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};

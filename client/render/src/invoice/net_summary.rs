@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
-use reckoner_shard::billing::attribute::in_steps;
+use reckoner_shard::billing::rating::attribute::in_steps;
 use reckoner_shard::pricing::order::Stage;
 
 use super::issued::Invoice;

@@ -6,7 +6,7 @@ use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::books::settlement::{DebitNotice, Settlement, SettlementMethod};
+use reckoner_shard::books::cash::settlement::{DebitNotice, Settlement, SettlementMethod};
 
 use super::issued::Invoice;
 use super::labels;
@@ -28,11 +28,10 @@ pub async fn read(client: &Client, invoice: &Invoice) -> Result<(Settlement, Opt
                 || Error::invalid(format!("cannot read how bill {} is paid; use a newer client", invoice.number));
             Ok((settlement_in(&reply).ok_or_else(unreadable)?, Some(reply.creditor_id).filter(|id| !id.is_empty())))
         }
-        // A payer that has left has no ledger, and an older node cannot tell.
+        // A payer that has left has no ledger.
         Err(error) if matches!(error.reason(), Some(Reason::UnknownCustomer | Reason::UnknownAccount)) => {
             Ok(Default::default())
         }
-        Err(error) if error.is_unknown_call() => Ok(Default::default()),
         Err(error) => Err(error),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::base::money::Rate;
 use reckoner_shard::base::time::{Period, Timestamp};
-use reckoner_shard::billing::bill::{Line, Source};
+use reckoner_shard::billing::body::bill::{Line, Source};
 use reckoner_shard::pricing::document_price::{PriceDocument, TierDocument};
 
 /// The rates of a price's tiers from a local day on.

@@ -11,10 +11,10 @@ use reckoner_sdk::wire::bills::body_of;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
-use reckoner_shard::machine::wallets::Wallets;
+use reckoner_shard::machine::invoicing::wallets::Wallets;
 
 use super::issued::Invoice;
 

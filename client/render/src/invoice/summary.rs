@@ -9,9 +9,9 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::attribute::in_steps;
-use reckoner_shard::billing::bill::{FIRST_MACHINE, Line, LineKind, Source};
-use reckoner_shard::billing::refund::ALREADY_REFUNDED;
+use reckoner_shard::billing::adjustments::refund::ALREADY_REFUNDED;
+use reckoner_shard::billing::body::bill::{FIRST_MACHINE, Line, LineKind, Source};
+use reckoner_shard::billing::rating::attribute::in_steps;
 
 use super::issued::{Invoice, kind_of};
 

@@ -216,7 +216,7 @@ impl Batcher {
     }
 
     /// The same with properties for the usage archive: a JSON object of up to 4,096 bytes, or an empty text. A cluster
-    /// without an archive drops them, and a node of release 0.2.0 rejects their batch.
+    /// without an archive drops them.
     pub async fn push_record_with_properties(
         &self,
         number: Option<u64>,
@@ -255,13 +255,6 @@ impl Batcher {
             self.shared.acknowledge(1);
             self.wait(why).await?;
         }
-    }
-
-    /// Takes a record under its id, or says why not now; for batchers made with [`Batcher::by_id`].
-    pub fn try_push_id(&self, series: Series, id: &str, quantity: i128, start: Timestamp) -> Result<(), NotTaken> {
-        self.shared.expect(1);
-        let taken = self.take_id(&mut self.shared.open.lock(), series, id, quantity, start.0, None);
-        taken.inspect_err(|_| self.shared.acknowledge(1))
     }
 
     async fn prepare(

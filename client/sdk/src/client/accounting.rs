@@ -43,12 +43,4 @@ impl Client {
         };
         self.parts(rpc::accounting::BOOKS_PART, slots, request, |part| part.slots)
     }
-
-    /// [`Client::receive`] with a value date.
-    pub async fn receive_v2(&self, request: proto::ReceiveRequestV2) -> Result<proto::PayerReply, Error> {
-        match request.released() {
-            Some(released) => self.receive(released).await,
-            None => self.ask(target_of(Some(&request.customer)), rpc::payments::RECEIVE_V2, request).await,
-        }
-    }
 }

@@ -5,10 +5,8 @@ use reckoner_shard::base::id::AccountId;
 use super::Client;
 use super::calls::{calls, target_of};
 use crate::error::Error;
-use crate::grpc::call::Call;
 use crate::proto;
-use crate::proto::rpc::amendments::{SET_AUTO_TOP_UP_V2, TOP_UP_V2};
-use crate::proto::rpc::bills::{CHANGE_SUBSCRIPTION, CHANGE_SUBSCRIPTION_V2, LIST_SUBSCRIPTIONS};
+use crate::proto::rpc::bills::{CHANGE_SUBSCRIPTION, LIST_SUBSCRIPTIONS};
 use crate::proto::rpc::documents::SHOW_DOCUMENTS;
 
 calls! {
@@ -30,32 +28,12 @@ calls! {
 }
 
 impl Client {
-    /// [`Client::top_up`] with `after_payment`.
-    pub async fn top_up_v2(&self, request: proto::TopUpRequestV2) -> Result<proto::GrantReply, Error> {
-        match request.released() {
-            Some(released) => self.top_up(released).await,
-            None => self.ask(target_of(Some(&request.customer)), TOP_UP_V2, request).await,
-        }
-    }
-
-    /// [`Client::set_auto_top_up`] with `after_payment`.
-    pub async fn set_auto_top_up_v2(&self, request: proto::SetAutoTopUpRequestV2) -> Result<proto::GrantReply, Error> {
-        match request.released() {
-            Some(released) => self.set_auto_top_up(released).await,
-            None => self.ask(target_of(Some(&request.customer)), SET_AUTO_TOP_UP_V2, request).await,
-        }
-    }
-
-    /// [`Client::change_subscription`] with `parent`.
-    pub async fn change_subscription_v2(
+    /// Starts, changes or ends a subscription to a plan, or tells what that would cost. Safe to repeat.
+    pub async fn change_subscription(
         &self,
-        request: proto::SubscriptionRequestV2,
+        request: proto::SubscriptionRequest,
     ) -> Result<proto::SubscriptionReply, Error> {
-        let target = target_of(Some(&request.customer));
-        match request.released() {
-            Some(released) => self.ask(target, CHANGE_SUBSCRIPTION, released).await,
-            None => self.ask(target, CHANGE_SUBSCRIPTION_V2, request).await,
-        }
+        self.ask(target_of(Some(&request.customer)), CHANGE_SUBSCRIPTION, request).await
     }
 
     /// A customer's subscriptions as of today, with their phases.
@@ -66,9 +44,7 @@ impl Client {
 
     /// A customer's documents, without the contract versions that only bills of archived cycles refer to.
     pub async fn recent_documents(&self, root: &AccountId) -> Result<proto::DocumentsReply, Error> {
-        let mut request = proto::DocumentsRequestV2::default();
-        (request.customer, request.recent) = (root.to_string(), true);
-        // An older node may ignore the field, because it archives no versions.
-        self.ask(target_of(Some(root.as_str())), Call::at(SHOW_DOCUMENTS.path), request).await
+        let request = proto::DocumentsRequest { customer: root.to_string(), recent: true, ..Default::default() };
+        self.ask(target_of(Some(root.as_str())), SHOW_DOCUMENTS, request).await
     }
 }

@@ -83,9 +83,13 @@ impl Authorization {
 
     /// The request for [`Client::authorize`].
     pub fn request(&self) -> proto::AuthorizeRequest {
-        let mut request = proto::AuthorizeRequest::default();
-        (request.producer, request.rows) = (self.producer.clone(), rows(&self.records, &self.properties));
-        (request.feature, request.ttl) = (self.feature.clone().unwrap_or_default(), self.ttl);
+        let request = proto::AuthorizeRequest {
+            producer: self.producer.clone(),
+            rows: rows(&self.records, &self.properties),
+            feature: self.feature.clone().unwrap_or_default(),
+            ttl: self.ttl,
+            ..Default::default()
+        };
         request
     }
 }
@@ -120,8 +124,12 @@ impl Client {
             records.into_iter().partition(|record| is_ok && !record.quantity.is_zero());
         let reported = self.report(&producer, &records, &properties).await;
         for record in unused {
-            let mut request = proto::ReleaseAuthorizationRequest::default();
-            (request.account, request.source, request.id) = (record.account.to_string(), producer.clone(), record.id);
+            let request = proto::ReleaseAuthorizationRequest {
+                account: record.account.to_string(),
+                source: producer.clone(),
+                id: record.id,
+                ..Default::default()
+            };
             if let Err(error) = impatient.release_authorization(request).await {
                 tracing::warn!(%error, "could not release a hold; it will expire");
                 break;
@@ -137,9 +145,12 @@ impl Client {
         if records.is_empty() {
             return Ok(());
         }
-        let mut request = proto::PushRowsRequestV2::default();
-        (request.producer, request.rows) = (producer.to_owned(), rows(records, properties));
-        self.push_rows_v2(request).await?.verdicts.into_iter().try_for_each(|verdict| {
+        let request = proto::PushRowsRequest {
+            producer: producer.to_owned(),
+            rows: rows(records, properties),
+            ..Default::default()
+        };
+        self.push_rows(request).await?.verdicts.into_iter().try_for_each(|verdict| {
             match (verdict.kind(), verdict.refusal) {
                 (_, None) => Ok(()),
                 (VerdictKind::Retry, Some(refusal)) => Err(Error::unavailable(refusal.detail)),
@@ -149,6 +160,6 @@ impl Client {
     }
 }
 
-fn rows(records: &[UsageRecord], properties: &str) -> Vec<proto::UsageRowV2> {
+fn rows(records: &[UsageRecord], properties: &str) -> Vec<proto::UsageRow> {
     records.iter().map(|record| row_with_properties(record, 0, properties)).collect()
 }

@@ -1,8 +1,8 @@
 //! Bills on the wire: as fields for any language, as canonical bytes for this one.
 
-use reckoner_shard::billing::bill::{BillBody, Tier};
-use reckoner_shard::billing::codec;
-use reckoner_shard::billing::view::{LineView, UsedView};
+use reckoner_shard::billing::body::bill::{BillBody, Tier};
+use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::body::view::{LineView, UsedView};
 
 use crate::error::Error;
 use crate::proto;

@@ -51,13 +51,8 @@ pub fn bill_profile_in(profile: proto::BillProfile) -> CustomerProfile {
 }
 
 pub fn change_in(request: proto::UpdateProfileRequest) -> Result<ProfileChange, Refusal> {
-    change_in_v2(request.into())
-}
-
-#[doc(hidden)]
-pub fn change_in_v2(request: proto::UpdateProfileRequestV2) -> Result<ProfileChange, Refusal> {
     let metadata = metadata_in(&request.metadata)?;
-    let proto::UpdateProfileRequestV2 {
+    let proto::UpdateProfileRequest {
         name, email, address, country, tax_id, language, city, postal_code, state, ..
     } = request;
     Ok(ProfileChange { name, email, address, country, tax_id, language, metadata, city, postal_code, state })
@@ -65,11 +60,6 @@ pub fn change_in_v2(request: proto::UpdateProfileRequestV2) -> Result<ProfileCha
 
 /// The profile fields that a sign-up sets.
 pub fn sign_up_fields(row: &proto::CreateCustomerRequest) -> Result<ProfileChange, Refusal> {
-    sign_up_fields_v2(&row.clone().into())
-}
-
-#[doc(hidden)]
-pub fn sign_up_fields_v2(row: &proto::CreateCustomerRequestV2) -> Result<ProfileChange, Refusal> {
     let if_set = |text: &String| (!text.is_empty()).then(|| text.clone());
     let [name, email, country, tax_id, language] =
         [&row.name, &row.email, &row.country, &row.tax_id, &row.language].map(if_set);

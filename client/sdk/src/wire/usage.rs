@@ -28,35 +28,13 @@ pub fn row(record: &UsageRecord, sequence: u64) -> proto::UsageRow {
         attributes: attributes(record.attributes.iter()),
         amount: record.amount.map(|amount| record.excess[1].print(amount.0)),
         corrects: record.corrects.clone(),
+        properties: String::new(),
     }
 }
 
 /// The same with properties for the usage archive: a JSON object, or an empty text.
-pub fn row_with_properties(record: &UsageRecord, sequence: u64, properties: &str) -> proto::UsageRowV2 {
-    let mut row = proto::UsageRowV2::from(row(record, sequence));
-    row.properties = properties.to_owned();
-    row
-}
-
-/// The released part of a row, and its properties.
-#[doc(hidden)]
-pub fn split_row(row: proto::UsageRowV2) -> (proto::UsageRow, String) {
-    let released = proto::UsageRow {
-        id: row.id,
-        sequence: row.sequence,
-        account: row.account,
-        service: row.service,
-        usage_type: row.usage_type,
-        operation: row.operation,
-        region: row.region,
-        quantity: row.quantity,
-        start_ns: row.start_ns,
-        end_ns: row.end_ns,
-        attributes: row.attributes,
-        amount: row.amount,
-        corrects: row.corrects,
-    };
-    (released, row.properties)
+pub fn row_with_properties(record: &UsageRecord, sequence: u64, properties: &str) -> proto::UsageRow {
+    proto::UsageRow { properties: properties.to_owned(), ..row(record, sequence) }
 }
 
 /// A row of strings as a record; refused where a name or number is none.

@@ -35,7 +35,6 @@ use super::receivables::collection;
 use super::receivables::events;
 use super::receivables::payments;
 use super::reports;
-use crate::base::db8d293;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc as node_rpc;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
@@ -198,7 +197,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
     let services = guard::services(services.route_layer(from_fn_with_state(gate.clone(), grpc::layer)));
-    let all = db8d293::with_old_methods(services)
+    let all = services
         .merge(router::routes(gate.clone()))
         .merge(pages::routes(gate))
         .merge(console::routes())

@@ -6,7 +6,7 @@ use reckoner_raft::machine::Position;
 use reckoner_sdk::proto;
 use reckoner_shard::base::id::{AccountId, GroupName, ShardId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 
 use crate::base::error::ApiError;

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use reckoner_files::db8d293;
 use reckoner_files::documents::JOB_DOCUMENTS_MAX;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
@@ -115,8 +114,7 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
     for (position, document) in documents.into_iter().enumerate() {
         let source = if document.source.is_empty() { format!("document {position}") } else { document.source };
         let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("{source}: {why}"));
-        let translated = db8d293::translate_json_document(&document.kind, &document.json);
-        let content = content_of(&document.kind, translated.as_deref().unwrap_or(&document.json)).map_err(invalid)?;
+        let content = content_of(&document.kind, &document.json).map_err(invalid)?;
         let canonical = match &content {
             Content::Catalogue(document) => Ok(document.canonical()),
             Content::Hierarchy(document) => Ok(document.canonical()),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use reckoner_sdk::proto::Document;
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::etags;
+use reckoner_shard::machine::customers::etags;
 use tokio::time::timeout;
 
 use super::catalogue_versions::CatalogueVersions;

@@ -1,7 +1,7 @@
 //! Tells whether the cluster supports a machine version, and so the features that came with it.
 
 use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
+use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 
 use crate::base::error::ApiError;
 use crate::peers::calls;

@@ -1,7 +1,7 @@
 //! The remittance text of a SEPA order, such as `RE-0017 Ref: acme-0003`. The invoice numbers are for the account
 //! holder. The ledger items are for the reconciliation after a restore, when a reissued bill has another number.
 
-use reckoner_shard::books::sepa::TEXT_MAX;
+use reckoner_shard::books::bank::sepa::TEXT_MAX;
 
 /// Separates the invoice numbers from the ledger items.
 const SEPARATOR: &str = " Ref: ";

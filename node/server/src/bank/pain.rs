@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 use quick_xml::escape::escape;
 use reckoner_shard::base::bank_ids::is_creditor_id;
-use reckoner_shard::books::instrument::PostalAddress;
-use reckoner_shard::books::sepa::{TEXT_MAX, has_letters, transliterate};
+use reckoner_shard::books::bank::sepa::{TEXT_MAX, has_letters, transliterate};
+use reckoner_shard::books::cash::instrument::PostalAddress;
 
 use super::values::{amount_text, read_amount, read_day};
 use super::xml::{Document, Element};

@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::Source as _;
-use reckoner_files::finding::Source;
 use reckoner_files::input::Input;
 use reckoner_files::invisible::find_in_toml;
+use reckoner_sdk::source::finding::Source;
 use reckoner_sdk::trust::secret::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::admission;
-use super::db8d293;
 
 /// Where a node listens unless told otherwise: this machine only.
 pub const LISTEN: &str = "127.0.0.1:7400";
@@ -60,8 +59,6 @@ pub struct Config {
     pub tls_key_file: Option<PathBuf>,
     /// Whether callers on this machine must speak TLS too.
     pub tls_always: bool,
-    /// Whether a token that is restricted to some customers can give a new account any unused name.
-    pub tokens_name_any_account: bool,
     /// The identity provider whose JWTs are taken, as their claim `iss` names it.
     pub jwt_issuer: Option<String>,
     /// What their claim `aud` must name.
@@ -174,7 +171,6 @@ impl Default for Config {
             tls_cert_file: None,
             tls_key_file: None,
             tls_always: false,
-            tokens_name_any_account: false,
             jwt_issuer: None,
             jwt_audience: None,
             jwt_keys: None,
@@ -296,10 +292,7 @@ impl Config {
             sources = sources.add_source(file_source(file)?);
         }
         let read = sources.add_source(environment()).build().and_then(|read| read.collect());
-        let mut settings = read.map_err(unreadable)?;
-        if settings.remove(db8d293::INSECURE_SETTING).is_some_and(|value| value.into_bool().unwrap_or(true)) {
-            tracing::warn!("{}", reckoner_files::db8d293::INSECURE_IS_IGNORED);
-        }
+        let settings = read.map_err(unreadable)?;
         let mut config: Config = config::Value::new(None, settings).try_deserialize().map_err(unreadable)?;
         config.data_dir = flags.data_dir.unwrap_or(config.data_dir);
         config.listen = flags.listen.unwrap_or(config.listen);

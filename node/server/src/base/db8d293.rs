@@ -1,48 +1,6 @@
-//! The node's support for release `db8d293`: its gRPC method paths and its setting `insecure` are hidden aliases, and
-//! its data directory is recognised. `reckoner_files::db8d293` has the commands, documents and JSON keys.
+//! Recognises a data directory of release `db8d293`, so that an error can name the release.
 
 use std::path::{Path, PathBuf};
-
-use axum::Router;
-use axum::extract::Request;
-use axum::routing::any;
-use http::Uri;
-use http::uri::PathAndQuery;
-use reckoner_sdk::proto::rpc::{bills, documents, founding, usage};
-use tonic::codegen::Service as _;
-
-/// The setting that allowed callers without credentials. It is accepted and has no effect.
-pub const INSECURE_SETTING: &str = "insecure";
-
-/// Old method paths with their current ones. The messages are the same on the wire.
-const METHODS: [(&str, &str); 11] = [
-    ("/reckoner.v1.Accounts/Resolve", usage::RESOLVE.path),
-    ("/reckoner.v1.Accounts/List", documents::LIST_ACCOUNTS.path),
-    ("/reckoner.v1.Accounts/Show", documents::SHOW_ACCOUNT.path),
-    ("/reckoner.v1.Accounts/Documents", documents::SHOW_DOCUMENTS.path),
-    ("/reckoner.v1.Catalogue/List", documents::LIST_CATALOGUES.path),
-    ("/reckoner.v1.Catalogue/Show", documents::SHOW_CATALOGUE.path),
-    ("/reckoner.v1.Catalogue/Blob", documents::BLOB.path),
-    ("/reckoner.v1.Cluster/Apply", documents::APPLY.path),
-    ("/reckoner.v1.Cluster/Job", documents::JOB.path),
-    ("/reckoner.v1.Cluster/Init", founding::INIT.path),
-    ("/reckoner.v1.Usage/GetUsage", bills::GET_USAGE.path),
-];
-
-/// Adds the old method paths to `routes`. A call enters `routes` again under its current path, so it meets the same
-/// authorization and audit log as any other.
-pub fn with_old_methods(routes: Router) -> Router {
-    METHODS.into_iter().fold(routes.clone(), |all, (old, current)| {
-        let routes = routes.clone();
-        let forward = move |mut request: Request| {
-            let mut parts = request.uri().clone().into_parts();
-            parts.path_and_query = Some(PathAndQuery::from_static(current));
-            *request.uri_mut() = Uri::from_parts(parts).unwrap_or_else(|_| Uri::from_static(current));
-            routes.clone().call(request)
-        };
-        all.route(old, any(forward))
-    })
-}
 
 /// Whether that release wrote the data directory. Reads only names of files.
 ///

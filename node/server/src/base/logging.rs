@@ -24,15 +24,12 @@ const TRACES: &str = "reckoner_traces";
 /// The target of panics and of the process's own errors in a JSON log. No filter hides it.
 const PROCESS: &str = "reckoner_process";
 
-/// The crates that re-export modules, each with the crate under whose name those modules log.
-const MOVED_MODULES: [(&str, &str); 2] = [("reckoner_node", "reckoner_server"), ("reckoner_client", "reckoner_sdk")];
-
 /// Begins to log what `RECKONER_LOG` asks for, else what `default` does. Both are levels, each for all or for one
 /// module: `warn,reckoner_raft=debug`. Colours are used on a terminal, unless `NO_COLOR` is set. Must be called inside
 /// a tokio runtime.
 pub fn start(default: &str) {
     let asked = std::env::var("RECKONER_LOG").ok().and_then(|asked| asked.parse::<Targets>().ok());
-    let filter = with_moved_modules(asked.or_else(|| default.parse().ok()).unwrap_or_default());
+    let filter = asked.or_else(|| default.parse().ok()).unwrap_or_default();
     let colours = AutoStream::choice(&std::io::stderr()) != ColorChoice::Never;
     let format = wants_json();
     let is_json = format == Ok(true);
@@ -90,16 +87,6 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     tracing::error!(target: PROCESS, thread = thread.name(), backtrace = backtrace.as_deref(), "{panic}");
 }
 
-/// Makes a filter such as `reckoner_node::drive=debug` select the module that this path re-exports.
-fn with_moved_modules(filter: Targets) -> Targets {
-    let moved = filter.iter().flat_map(|(target, level)| {
-        MOVED_MODULES.iter().filter_map(move |(old, new)| Some((format!("{new}{}", target.strip_prefix(old)?), level)))
-    });
-    // The stated targets come last, so that they win over a derived one.
-    let all = Targets::new().with_targets(moved).with_targets(filter.iter());
-    filter.default_level().into_iter().fold(all, Targets::with_default)
-}
-
 /// The span of one call, within the caller's trace if it names one.
 pub fn span_of(call: &str, headers: &http::HeaderMap) -> Span {
     let request_id = tracing::field::Empty;
@@ -126,21 +113,4 @@ fn exporter() -> Result<Option<SdkTracerProvider>, String> {
     let resource = Resource::builder();
     let resource = if is_set("OTEL_SERVICE_NAME") { resource } else { resource.with_service_name("reckoner") };
     Ok(Some(SdkTracerProvider::builder().with_resource(resource.build()).with_batch_exporter(exporter).build()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_filter_by_released_paths_selects_the_same_modules() {
-        let filter = "warn,reckoner_node=info,reckoner_node::drive=debug,reckoner_client=off".parse().unwrap();
-        let filter = with_moved_modules(filter);
-        assert!(filter.would_enable("reckoner_server::drive::rebuild", &Level::DEBUG));
-        assert!(filter.would_enable("reckoner_server::api", &Level::INFO));
-        assert!(!filter.would_enable("reckoner_server::api", &Level::DEBUG));
-        assert!(!filter.would_enable("reckoner_sdk::batch", &Level::ERROR));
-        assert!(filter.would_enable("reckoner_node::demo", &Level::INFO));
-        assert!(filter.would_enable("openraft", &Level::WARN) && !filter.would_enable("openraft", &Level::INFO));
-    }
 }

@@ -39,7 +39,7 @@ pub async fn layer(State(gate): State<Arc<Gate>>, request: Request, next: Next) 
     let Some(peer) = request.extensions().get::<Peer>().cloned() else {
         return Status::internal("the connection has no peer information").into_http();
     };
-    // A call whose request has gained fields also has a path with this suffix.
+    // Clients of release 0.3.0 make some calls under a second path with this suffix.
     let declared = path.strip_suffix("V2").unwrap_or(path);
     let Some(call) = CALLS.iter().find(|call| call.path == declared) else {
         if peer.proof == Proof::Node || OPEN.iter().any(|service| path.starts_with(service)) {

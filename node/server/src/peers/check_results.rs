@@ -7,8 +7,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::digest::{Difference, Digest};
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use tokio::time::Instant;
 

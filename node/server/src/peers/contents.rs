@@ -13,7 +13,7 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::contents::{ContentId, named_by_page};
+use reckoner_shard::machine::invoicing::contents::{ContentId, named_by_page};
 use reckoner_shard::machine::query::View;
 use tokio::time::timeout;
 

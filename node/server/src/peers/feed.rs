@@ -7,10 +7,10 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::Event;
-use reckoner_shard::books::feed::{Feed, FeedEntry};
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::history::HistoryPage;
+use reckoner_shard::books::notify::event::Event;
+use reckoner_shard::books::notify::feed::{Feed, FeedEntry};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::history::HistoryPage;
 use reckoner_shard::placement::slot_of;
 
 use super::contents;

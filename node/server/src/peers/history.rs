@@ -1,5 +1,5 @@
 //! Cycles that have left memory, read back from their pages for one reader. The rules are in
-//! `reckoner_shard::billing::history`.
+//! `reckoner_shard::billing::invoicing::history`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::cycle::{CarryForward, Cycles};
+use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles};
 use reckoner_shard::machine::command::StoredCycle;
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::fold_source::NoSource;
-use reckoner_shard::machine::history::{HistoryPage, read_record};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::fold_source::NoSource;
+use reckoner_shard::machine::invoicing::history::{HistoryPage, read_record};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::sealing::IdSearch;
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::metering::sealing::IdSearch;
 use reckoner_shard::usage::id_runs::IdFindings;
 
 use super::contents;

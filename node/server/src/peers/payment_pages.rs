@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::books::page::{PageId, StoredPayments};
-use reckoner_shard::books::payer_table::PayerKey;
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::history::HistoryPage;
+use reckoner_shard::books::storage::page::{PageId, StoredPayments};
+use reckoner_shard::books::storage::payer_table::PayerKey;
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::history::HistoryPage;
 use reckoner_shard::machine::state::SlotData;
 
 use super::contents;

@@ -11,8 +11,8 @@ use reckoner_sdk::task::Offload;
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 

@@ -3,9 +3,9 @@
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::command::Command;
-use reckoner_shard::machine::due::{Due, SpendChecks, Threshold};
-use reckoner_shard::machine::level_outbox::LevelRecord;
-use reckoner_shard::machine::plain_close::PlainDue;
+use reckoner_shard::machine::invoicing::due::{Due, SpendChecks, Threshold};
+use reckoner_shard::machine::moves::level_outbox::LevelRecord;
+use reckoner_shard::machine::plain::plain_close::PlainDue;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::usage::id_runs::IdRun;
 

@@ -20,13 +20,13 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::{BillBody, postings};
-use reckoner_shard::billing::codec;
-use reckoner_shard::billing::cycle::BillHash;
-use reckoner_shard::billing::kind::Cause;
-use reckoner_shard::machine::codec::encode_command;
+use reckoner_shard::billing::body::bill::{BillBody, postings};
+use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::invoicing::cycle::BillHash;
+use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::machine::command::{BilledRoot, Command};
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::encoding::codec::encode_command;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, watch};
@@ -493,7 +493,7 @@ fn digest(billed: &BilledRoot) -> Hash {
 #[cfg(test)]
 mod tests {
     use reckoner_shard::base::money::Money;
-    use reckoner_shard::billing::cycle::Posting;
+    use reckoner_shard::billing::invoicing::cycle::Posting;
 
     use super::*;
 

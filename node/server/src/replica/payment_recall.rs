@@ -9,8 +9,8 @@ use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::{BooksCommand, PayerAction, SlotAction};
-use reckoner_shard::books::page::{PageId, StoredPayments};
-use reckoner_shard::books::payer_table::PayerKey;
+use reckoner_shard::books::storage::page::{PageId, StoredPayments};
+use reckoner_shard::books::storage::payer_table::PayerKey;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::state::SlotData;
 

@@ -18,9 +18,9 @@ use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::PlainBill;
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::fold_source::NoSource;
-use reckoner_shard::machine::plain_fold::{DoubleFold, PlainWriters};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::fold_source::NoSource;
+use reckoner_shard::machine::plain::plain_fold::{DoubleFold, PlainWriters};
 use reckoner_shard::machine::query::View;
 use tokio::sync::{Notify, watch};
 

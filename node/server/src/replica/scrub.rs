@@ -9,7 +9,7 @@ use reckoner_sdk::task;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
 use tokio::time::Instant;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::bill_number;
-use reckoner_shard::books::event::{Event, EventKind};
+use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::issued_month::MonthPages;
+use reckoner_shard::books::notify::event::{Event, EventKind};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::plain::issued_month::MonthPages;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::slot_of;

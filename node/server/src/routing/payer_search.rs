@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
-use reckoner_shard::books::instrument::{Instrument, InstrumentState, Means};
-use reckoner_shard::books::sepa::{respelling, transliterate};
+use reckoner_shard::books::bank::sepa::{respelling, transliterate};
+use reckoner_shard::books::cash::instrument::{Instrument, InstrumentState, Means};
 use reckoner_shard::placement::SLOTS;
 
 use super::context::Context;

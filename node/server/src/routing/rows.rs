@@ -10,10 +10,10 @@ use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::properties::of_row;
-use reckoner_sdk::proto::{Position, UsageRowV2};
+use reckoner_sdk::proto::{Position, UsageRow};
 use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::MaybeText;
-use reckoner_sdk::wire::usage::{record_with_text, split_row};
+use reckoner_sdk::wire::usage::record_with_text;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -59,9 +59,8 @@ impl Row {
     }
 
     /// A row of a gRPC request.
-    pub(crate) fn of_wire(row: UsageRowV2, is_archived: bool) -> Row {
-        let (row, properties) = split_row(row);
-        match of_row(&properties, &row.quantity, is_archived) {
+    pub(crate) fn of_wire(row: UsageRow, is_archived: bool) -> Row {
+        match of_row(&row.properties, &row.quantity, is_archived) {
             Ok(properties) => {
                 let properties = if is_archived { properties.into_owned() } else { String::new() };
                 Row { properties, ..Row::new(row.sequence, record_with_text(&row)) }

@@ -25,7 +25,6 @@ use tonic::{Request, Response, Status};
 use crate::api::guard::{self, Guard, Hosts};
 use crate::base::config::{Config, Member, SHARDS, SHARDS_MAX};
 use crate::base::datadir::{DataDir, DataDirError, Identity};
-use crate::base::db8d293;
 use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{HelloRequest, JoinRequest};
@@ -93,7 +92,7 @@ pub async fn identity(
     let everything_else = move |request: axum::extract::Request| guard::fail(request, not_yet.clone());
     let routes =
         guard::services(service.add_to(Routes::default(), MESSAGE_LIMITS).into_axum_router()).fallback(everything_else);
-    let routes = db8d293::with_old_methods(routes).route("/healthz", axum::routing::get(async || "alive\n"));
+    let routes = routes.route("/healthz", axum::routing::get(async || "alive\n"));
     let guard = Guard { hosts: Hosts::new(config, address), context: None };
     let routes = Routes::from(guard::everything(routes, guard));
     let closed = close.clone().cancelled_owned();

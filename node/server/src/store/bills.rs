@@ -16,7 +16,7 @@ use reckoner_raft::store::files;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
 
 use super::database::DiskAccess;

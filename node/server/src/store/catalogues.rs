@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::cycle_terms::CycleTerms;
+use reckoner_shard::machine::invoicing::cycle_terms::CycleTerms;
 use reckoner_shard::machine::state::Blobs;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use fastbloom::BloomFilter;
 use parking_lot::RwLock;
 use reckoner_shard::base::hash::Hash;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::usage::id_runs::{RUN_ENTRY_BYTES, RUN_HEADER_BYTES, decode_entry, run_entries};
 use reckoner_shard::usage::ids::IdEntry;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 
 use super::access_log::AuditLog;
 use super::access_rows::{AccessTables, AddToken, AuditPageRow, Change, TokenRow};

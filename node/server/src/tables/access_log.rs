@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reckoner_sdk::trust::audit::link;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 
 use super::access_rows::{AccessTables, AuditPageRow, ExpireAudit};
 use crate::store::bills::AUDIT_SLOT;

@@ -2,7 +2,7 @@
 
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::etags;
+use reckoner_shard::machine::customers::etags;
 
 use super::command::{CatalogueRow, Outcome, Register};
 use super::state::{CATALOGUE_VERSIONS_MAX, MetaState, unchanged};

@@ -10,7 +10,6 @@ use crate::contract::changes::request::{ChangeRequest, SubscriptionRequest};
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::Clause;
 use crate::machine::customers::amendment::{Amendment, check_newer_fields, needs_upgrade};
-use crate::machine::invoicing::fold_source::FoldSource;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, CONTRACT_VERSIONS_MAX};
 
@@ -73,14 +72,6 @@ impl View {
         let ended = || Refusal::new(Reason::VersionConflict, "a grant with this id has ended; use a different id");
         let clause = proposal.revision.clause().cloned().ok_or_else(ended)?;
         Ok((amendment_of(proposal), clause))
-    }
-
-    /// The next automatic top-up of a customer, if one is due. `source` is its current cycle, taken from this view.
-    ///
-    /// # Errors
-    /// The cycle cannot be rated, or the contract cannot be amended.
-    pub fn due_top_up(&self, source: &FoldSource, blobs: &dyn Blobs) -> Result<Option<Amendment>, Refusal> {
-        Ok(self.before_upgrade().propose_top_up(source, &[], blobs)?.map(|(proposal, _)| amendment_of(proposal)))
     }
 
     fn before_upgrade(&self) -> View {

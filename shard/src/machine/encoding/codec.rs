@@ -142,11 +142,6 @@ pub fn encode_command(command: &Command) -> Vec<u8> {
     to_wire(command).encode_to_vec()
 }
 
-/// The inverse of [`encode_command`]; the error says what is wrong with the bytes.
-pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
-    from_wire(wire::Command::decode(bytes).map_err(|error| error.to_string())?)
-}
-
 fn to_wire(command: &Command) -> wire::Command {
     let document =
         |document: &Vec<u8>, job: &String| wire::PutDocument { document: document.clone(), job: job.clone() };

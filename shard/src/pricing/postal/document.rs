@@ -75,11 +75,6 @@ impl PostalRatesDocument {
         PostalRatesDocument { changes_only, states, index: LazyIndex::default() }
     }
 
-    /// Whether it builds on the previous version.
-    pub fn has_changes_only(&self) -> bool {
-        self.changes_only
-    }
-
     pub(crate) fn check(&self, path: &DocumentPath, problems: &mut Problems) {
         let bytes: usize = self.states.iter().flat_map(|table| &table.areas).map(String::len).sum();
         if bytes > POSTAL_RATES_BYTES_MAX || self.states.len() > STATES_MAX {

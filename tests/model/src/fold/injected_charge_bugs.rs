@@ -2,7 +2,7 @@
 //! contract years, percentages of a stage, waivers by hour, currencies, groups priced by themselves.
 
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::Source;
+use reckoner_shard::billing::body::bill::Source;
 use serde_json::{Value, json};
 
 use super::case::Case;

@@ -8,9 +8,9 @@ use clap::builder::NonEmptyStringValueParser;
 use reckoner_intake::cloud_events::Data;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ArchivedRecord, Attribute, Hierarchy, UsageRowV2};
+use reckoner_sdk::proto::{ArchivedRecord, Attribute, Hierarchy, UsageRow};
 use reckoner_sdk::record_text::Value;
-use reckoner_sdk::wire::usage::{record_with_text, split_row};
+use reckoner_sdk::wire::usage::record_with_text;
 use reckoner_shard::base::money::{Excess, Quantity};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
@@ -227,7 +227,7 @@ impl BackfillArguments {
         row: &ArchivedRecord,
         origin: &ArchivedRecord,
         (catalogue, meter): (&Catalogue, &Meter),
-    ) -> Result<Result<(UsageRowV2, Option<Quantity>), Skip>, String> {
+    ) -> Result<Result<(UsageRow, Option<Quantity>), Skip>, String> {
         let mut record = record_like(row, Repair::Backfill.id(row, &self.meter));
         record.corrects = (!row.corrects.is_empty()).then(|| Repair::Backfill.id(origin, &self.meter));
         let name = self.quantity.as_deref().unwrap_or(QUANTITY);
@@ -242,7 +242,7 @@ impl BackfillArguments {
         (record.quantity, record.amount) = if meter.of_amount { ("1".to_owned(), Some(value)) } else { (value, None) };
         set_dimensions(&mut record, origin, catalogue, meter)?;
 
-        let mut values = record_with_text(&split_row(record.clone()).0).map_err(|why| why.detail)?.record.values();
+        let mut values = record_with_text(&record).map_err(|why| why.detail)?.record.values();
         let (scaled, _) = values.fit(meter.scale, meter.round).map_err(|why| why.detail)?;
         let number = values.amount.map_or(values.quantity, |amount| Quantity(amount.0));
         let is_gauge = meter.aggregation == Aggregation::TimeWeighted;
@@ -276,7 +276,7 @@ fn check_whole(row: &ArchivedRecord) -> Result<(), Error> {
 
 /// Moves a record to a series of the meter. A correction gets the series of its origin.
 fn set_dimensions(
-    record: &mut UsageRowV2,
+    record: &mut UsageRow,
     origin: &ArchivedRecord,
     catalogue: &Catalogue,
     meter: &Meter,
@@ -285,7 +285,7 @@ fn set_dimensions(
     (record.service, record.usage_type) = (meter.service.to_string(), meter.usage_type.to_string());
     record.operation = fitting(&meter.operation, &origin.operation);
     record.region = fitting(&meter.region, &origin.region);
-    let UsageRowV2 { service, usage_type, operation, region, .. } = &*record;
+    let UsageRow { service, usage_type, operation, region, .. } = &*record;
     let found = catalogue.meter_of::<&str, &str>(service, usage_type, operation, region, &[]);
     if !found.is_ok_and(|index| catalogue.meter(index).id == meter.id) {
         return Err(format!("meter {} does not count operation '{operation}' in region '{region}'", meter.id));

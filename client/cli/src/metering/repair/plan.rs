@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRowV2};
+use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRow};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
@@ -62,7 +62,7 @@ pub(super) struct Effect {
 #[derive(Default)]
 pub(super) struct Plan {
     /// In the order in which they must count.
-    pub records: Vec<UsageRowV2>,
+    pub records: Vec<UsageRow>,
     effects: Vec<Effect>,
     notes: Notes,
 }
@@ -83,7 +83,7 @@ impl Notes {
 }
 
 impl Plan {
-    pub fn add(&mut self, record: UsageRowV2, effect: Effect) {
+    pub fn add(&mut self, record: UsageRow, effect: Effect) {
         self.records.push(record);
         self.effects.push(effect);
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRowV2};
+use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRow};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
@@ -182,7 +182,7 @@ fn check_retractable(row: &ArchivedRecord, catalogue: &Catalogue) -> Result<(), 
 }
 
 /// The meter's rules for each record are symmetric, so the opposite of what was sent counts the opposite.
-fn opposite(row: &ArchivedRecord) -> Result<UsageRowV2, Error> {
+fn opposite(row: &ArchivedRecord) -> Result<UsageRow, Error> {
     let mut record = record_like(row, Repair::Retract.id(row, &row.meter));
     record.quantity = match negated(row, &row.quantity)? {
         // A `count` meter subtracts only a record below zero.

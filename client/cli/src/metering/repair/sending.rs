@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{ArchivedRecord, PushRowsRequestV2, Refusal, UsageRowV2, VerdictKind};
+use reckoner_sdk::proto::{ArchivedRecord, PushRowsRequest, Refusal, UsageRow, VerdictKind};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::placement::slot_of;
 
@@ -60,7 +60,7 @@ impl Repair {
     ///
     /// A producer whose ids have expired accepts no old usage. The archive has shown that these records are new, so
     /// they go to the next producer. A concurrent run is rejected alike, and takes the same one.
-    pub async fn send(self, client: &Client, records: &[UsageRowV2]) -> Result<Vec<Outcome>, Error> {
+    pub async fn send(self, client: &Client, records: &[UsageRow]) -> Result<Vec<Outcome>, Error> {
         let mut outcomes = vec![Outcome::Counted; records.len()];
         let mut waiting = Vec::from_iter(0..records.len());
         for number in 1..=PRODUCERS_MAX {
@@ -79,17 +79,19 @@ impl Repair {
 async fn push(
     client: &Client,
     producer: &str,
-    records: &[UsageRowV2],
+    records: &[UsageRow],
     mut waiting: Vec<usize>,
     outcomes: &mut [Outcome],
 ) -> Result<(), Error> {
     let mut obstacle = Refusal::default();
     for _ in 0..RETRIES_MAX {
-        let mut request = PushRowsRequestV2::default();
-        request.producer = producer.to_owned();
-        request.rows = waiting.iter().map(|index| records[*index].clone()).collect();
+        let request = PushRowsRequest {
+            producer: producer.to_owned(),
+            rows: waiting.iter().map(|index| records[*index].clone()).collect(),
+            ..Default::default()
+        };
         let sent = std::mem::take(&mut waiting);
-        for verdict in client.push_rows_v2(request).await?.verdicts {
+        for verdict in client.push_rows(request).await?.verdicts {
             let indices = sent.iter().skip(verdict.first as usize).take(verdict.count as usize);
             let outcome = match verdict.kind() {
                 VerdictKind::Accepted | VerdictKind::Late => Outcome::Counted,
@@ -112,8 +114,8 @@ async fn push(
 }
 
 /// A row as a record of the same series and time, with its properties and without a quantity.
-pub(super) fn record_like(row: &ArchivedRecord, id: String) -> UsageRowV2 {
-    let mut record = UsageRowV2::default();
+pub(super) fn record_like(row: &ArchivedRecord, id: String) -> UsageRow {
+    let mut record = UsageRow::default();
     [record.account, record.service, record.usage_type, record.operation, record.region] =
         [&row.account, &row.service, &row.usage_type, &row.operation, &row.region].map(String::clone);
     (record.id, record.start_ns, record.end_ns) = (id, row.start_ns, row.end_ns);

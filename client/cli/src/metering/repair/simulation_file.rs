@@ -6,7 +6,7 @@ use std::path::Path;
 
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{Hierarchy, UsageRowV2};
+use reckoner_sdk::proto::{Hierarchy, UsageRow};
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
@@ -76,20 +76,20 @@ fn write_csv(file: &mut impl Write, rows: impl Iterator<Item = impl Iterator<Ite
 }
 
 /// In the order of [`FIELDS`].
-fn texts(record: &UsageRowV2) -> [String; 11] {
+fn texts(record: &UsageRow) -> [String; 11] {
     let time = |nanoseconds: i64| Timestamp(nanoseconds).to_string();
-    let UsageRowV2 { id, account, service, usage_type, operation, region, quantity, amount, corrects, .. } =
+    let UsageRow { id, account, service, usage_type, operation, region, quantity, amount, corrects, .. } =
         record.clone();
     let [end, amount, corrects] = [record.end_ns.map(time), amount, corrects].map(Option::unwrap_or_default);
     [id, account, service, usage_type, operation, region, quantity, time(record.start_ns), end, amount, corrects]
 }
 
-fn cells(record: &UsageRowV2, attributes: &BTreeSet<String>) -> impl Iterator<Item = String> {
+fn cells(record: &UsageRow, attributes: &BTreeSet<String>) -> impl Iterator<Item = String> {
     let value = |name: &String| record.attributes.iter().find(|pair| pair.name == *name).map(|pair| pair.value.clone());
     texts(record).into_iter().chain(attributes.iter().map(value).map(Option::unwrap_or_default))
 }
 
-fn json_line(record: &UsageRowV2) -> Value {
+fn json_line(record: &UsageRow) -> Value {
     let fields = FIELDS.into_iter().zip(texts(record)).filter(|(_, text)| !text.is_empty());
     let mut line = Map::from_iter(fields.map(|(name, text)| (name.to_owned(), text.into())));
     if !record.attributes.is_empty() {

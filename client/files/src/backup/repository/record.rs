@@ -6,7 +6,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use serde::{Deserialize, Serialize};
 
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use prost::Message as _;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 
 use super::envelope::BackupKeys;
 use super::objects::{READS_MAX, Repository};

@@ -8,8 +8,8 @@ use reckoner_shard::base::e_invoice_profile::{ProfileRules, payment_account};
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
 use reckoner_shard::base::party::{BillToDocument, EInvoiceProfile};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::bill::Line;
-use reckoner_shard::books::settlement::{DebitNotice, SettlementMethod};
+use reckoner_shard::billing::body::bill::Line;
+use reckoner_shard::books::cash::settlement::{DebitNotice, SettlementMethod};
 use reckoner_shard::contract::document_tax::TaxTreatment;
 
 use super::party::Party;

@@ -8,7 +8,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
 use reckoner_shard::base::time::Period;
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::attribute::in_steps;
+use reckoner_shard::billing::rating::attribute::in_steps;
 use reckoner_shard::contract::currency::Exchange;
 
 use super::charges::{self, Charge, TaxKey, span};

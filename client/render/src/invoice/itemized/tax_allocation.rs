@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::bill::FIRST_MACHINE;
+use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 
 use super::charges::{Charge, Service, TaxKey, by_service, span};
 use crate::invoice::issued::Invoice;

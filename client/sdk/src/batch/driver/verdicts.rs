@@ -2,8 +2,8 @@
 
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{BatchVerdict, Outcome, SegmentVerdict, Verdict};
+use reckoner_shard::machine::encoding::codec;
 use tokio::time::Instant;
 
 use super::Driver;

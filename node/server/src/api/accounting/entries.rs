@@ -9,7 +9,7 @@ use reckoner_render::books::period::Locks;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::{Event, EventKind};
+use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 

@@ -66,8 +66,7 @@ async fn settled_time(context: &Arc<Context>) -> Result<Timestamp, ApiError> {
     let slots = map.shards().into_iter().filter_map(|shard| map.slots_of(shard).into_iter().next());
     books::change_all(context, slots.map(|range| (Slot(range.first), SlotAction::Look)).collect()).await?;
 
-    let mut request = BooksPartRequest::default();
-    request.report = SHARD_TIME.to_owned();
+    let request = BooksPartRequest { report: SHARD_TIME.to_owned(), ..Default::default() };
     let parts: Vec<BooksPartReply> =
         context.client.books_parts(request, 0..SLOTS).try_collect().await.map_err(ApiError::of_client)?;
     if shard_client::map(context)?.epoch != map.epoch {

@@ -10,12 +10,12 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::wire::profiles::bill_profile_in;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::issued_month::{IssuedMonth, ListedBill, MonthPages};
-use reckoner_shard::machine::plain_fold::PlainWriters;
-use reckoner_shard::machine::roots::Root;
+use reckoner_shard::machine::customers::roots::Root;
+use reckoner_shard::machine::plain::issued_month::{IssuedMonth, ListedBill, MonthPages};
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::pricing::document::CatalogueDocument;
 

@@ -6,11 +6,11 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::feed::{Feed, FeedEntry};
-use reckoner_shard::books::mail::MAIL_LANE;
+use reckoner_shard::books::cash::payment::{Payment, PaymentState, Route};
+use reckoner_shard::books::notify::feed::{Feed, FeedEntry};
+use reckoner_shard::books::notify::mail::MAIL_LANE;
 use reckoner_shard::books::payer::Queue;
-use reckoner_shard::books::payment::{Payment, PaymentState, Route};
-use reckoner_shard::books::slot_books::SlotBooks;
+use reckoner_shard::books::storage::slot_books::SlotBooks;
 
 use super::archive_status;
 use crate::base::error::ApiError;
@@ -196,9 +196,9 @@ fn time_after(feed: &Feed, tail: &[FeedEntry], number: u64) -> Option<Timestamp>
 #[cfg(test)]
 mod tests {
     use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
+    use reckoner_shard::books::cash::payment::Direction;
     use reckoner_shard::books::day::Day;
-    use reckoner_shard::books::feed::LaneProgress;
-    use reckoner_shard::books::payment::Direction;
+    use reckoner_shard::books::notify::feed::LaneProgress;
 
     use super::*;
 

@@ -16,7 +16,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::task;
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;

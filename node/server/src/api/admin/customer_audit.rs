@@ -5,8 +5,8 @@ use std::sync::Arc;
 use reckoner_sdk::proto::{CustomerAuditReply, ReadCustomerAuditRequest};
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::audit::AuditChain;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::books::notify::audit::AuditChain;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use serde_json::Value;
 

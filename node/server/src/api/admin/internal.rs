@@ -14,8 +14,8 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::admissible::Proposer;
-use reckoner_shard::machine::codec::{self, Entry};
 use reckoner_shard::machine::command::Outcome;
+use reckoner_shard::machine::encoding::codec::{self, Entry};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 

@@ -134,10 +134,12 @@ async fn run_round(context: &Context, clock: &TestClock, deadline: Instant) -> b
 }
 
 fn reply(context: &Context, clock: &TestClock, is_done: bool) -> TestClockReply {
-    let mut reply = TestClockReply::default();
-    reply.now_ns = clock.now().0;
-    reply.state = if is_done { "done" } else { "running" }.to_owned();
-    reply.payment_provider = context.config.payment_provider.clone().unwrap_or_default();
+    let mut reply = TestClockReply {
+        now_ns: clock.now().0,
+        state: if is_done { "done" } else { "running" }.to_owned(),
+        payment_provider: context.config.payment_provider.clone().unwrap_or_default(),
+        ..Default::default()
+    };
     if !is_done {
         let mut reasons = context.shards.all().into_iter().map(|shard| shard.waiting_bills().load().reason.clone());
         reply.waiting_for = reasons.find(|reason| !reason.is_empty()).unwrap_or_default();

@@ -16,7 +16,7 @@ use crate::routing::directory;
 
 /// Rejects a hierarchy that adds an account under a name outside the caller's reach.
 pub(super) async fn check(context: &Arc<Context>, caller: &Caller, documents: &[JobDocument]) -> Result<(), ApiError> {
-    if !caller.is_confined() || context.config.tokens_name_any_account {
+    if !caller.is_confined() {
         return Ok(());
     }
     for document in documents.iter().filter(|document| document.kind == "Hierarchy") {

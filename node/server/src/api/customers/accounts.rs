@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::{
-    Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, DocumentsRequestV2,
-    ListAccountsReply, ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved,
-    ShowAccountReply, ShowAccountRequest, Version, YearTerms,
+    Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, ListAccountsReply,
+    ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved, ShowAccountReply,
+    ShowAccountRequest, Version, YearTerms,
 };
 use reckoner_shard::account::directory::Membership as DirectoryEntry;
 use reckoner_shard::account::tree::{self, Hierarchy as Tree};
@@ -16,11 +16,11 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::{CarryForward, Cycles, Inputs, post};
-use reckoner_shard::billing::year_terms::BilledTerms;
+use reckoner_shard::billing::annual::year_terms::BilledTerms;
+use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles, Inputs, post};
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::fold_source::ExpectedPostings;
+use reckoner_shard::machine::invoicing::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
 use reckoner_shard::placement::slot_of;
@@ -182,11 +182,7 @@ impl AccountReader<'_> {
         Ok(ListAccountsReply { customers: hierarchies, accounts: Vec::new(), next_page_token, positions, etag: None })
     }
 
-    pub async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
-        self.documents_v2(request.into()).await
-    }
-
-    pub(crate) async fn documents_v2(&self, request: DocumentsRequestV2) -> Result<DocumentsReply, ApiError> {
+    pub(crate) async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, mut read) = wire::read_of(self.0, &root, request.freshness).await?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::documents::Documents;
 use reckoner_sdk::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, Document, DocumentsReply, DocumentsRequestV2,
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, Document, DocumentsReply, DocumentsRequest,
     EffectReply, EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest,
     ListCataloguesReply, ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest,
     PutCatalogueRequest, PutCustomerReply, PutDocumentRequest, ShowAccountReply, ShowAccountRequest,
@@ -129,11 +129,8 @@ impl Documents for DocumentsService {
         Ok(Response::new(AccountReader(&self.0).show(&caller, request).await?))
     }
 
-    async fn show_documents_v2(
-        &self,
-        request: Request<DocumentsRequestV2>,
-    ) -> Result<Response<DocumentsReply>, Status> {
-        Ok(Response::new(AccountReader(&self.0).documents_v2(request.into_inner()).await?))
+    async fn show_documents(&self, request: Request<DocumentsRequest>) -> Result<Response<DocumentsReply>, Status> {
+        Ok(Response::new(AccountReader(&self.0).documents(request.into_inner()).await?))
     }
 
     async fn list_catalogues(

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use reckoner_sdk::proto::rpc::amendments::Amendments;
 use reckoner_sdk::proto::{
     AddAccountReply, AddAccountRequest, EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply,
-    SetAutoTopUpRequestV2, StopAutoTopUpRequest, TopUpRequestV2,
+    SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
 };
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::payer::Purchase;
 use reckoner_shard::contract::changes::request::{ChangeRequest, GrantSummary};
@@ -75,7 +75,7 @@ impl Amendments for AmendmentsService {
         self.change(&caller, &customer, (request, false)).await
     }
 
-    async fn top_up_v2(&self, request: Request<TopUpRequestV2>) -> Result<Response<GrantReply>, Status> {
+    async fn top_up(&self, request: Request<TopUpRequest>) -> Result<Response<GrantReply>, Status> {
         let (caller, own) = caller::split(request)?;
         let (id, prepayment, amount) = (id_in(own.id)?, optional(own.prepayment), positive("amount", &own.amount)?);
         let request = ChangeRequest::Grant(GrantRequest::TopUp { id, prepayment, amount, is_automatic: false });
@@ -83,10 +83,7 @@ impl Amendments for AmendmentsService {
         self.change(&caller, &own.customer, (request, own.after_payment)).await
     }
 
-    async fn set_auto_top_up_v2(
-        &self,
-        request: Request<SetAutoTopUpRequestV2>,
-    ) -> Result<Response<GrantReply>, Status> {
+    async fn set_auto_top_up(&self, request: Request<SetAutoTopUpRequest>) -> Result<Response<GrantReply>, Status> {
         let (caller, own) = caller::split(request)?;
         let (below, amount) = (positive("below", &own.below)?, positive("amount", &own.amount)?);
         let rule = Some(AutoTopUpDocument {

@@ -9,10 +9,9 @@ use futures::future::try_join_all;
 use prost::Message as _;
 use reckoner_files::standard::IMPORT_ROWS_MAX;
 use reckoner_sdk::proto::{
-    CreateCustomerRequest, CreateCustomerRequestV2, CustomerRow, ImportCustomersRequest, ImportCustomersRequestV2,
-    ImportRequest, SignUpReply, SignUpVerdict,
+    CreateCustomerRequest, CustomerRow, ImportCustomersRequest, ImportRequest, SignUpReply, SignUpVerdict,
 };
-use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields_v2};
+use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
 use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::{AccountId, ShardId};
@@ -20,7 +19,7 @@ use reckoner_shard::base::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, Pro
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment, SignUpDates};
-use reckoner_shard::machine::enrolment::{ENROLMENTS_MAX, NEEDS_UPGRADE};
+use reckoner_shard::machine::customers::enrolment::{ENROLMENTS_MAX, NEEDS_UPGRADE};
 use reckoner_shard::placement::slot_of;
 
 use super::import_dates::{DateReader, RowDates};
@@ -54,9 +53,9 @@ type Groups = BTreeMap<(usize, CycleId, Option<String>), Vec<NewCustomer>>;
 pub async fn one(
     context: &Arc<Context>,
     caller: &Caller,
-    row: CreateCustomerRequestV2,
+    row: CreateCustomerRequest,
 ) -> Result<(bool, Vec<String>), ApiError> {
-    let mut request = ImportCustomersRequestV2::default();
+    let mut request = ImportCustomersRequest::default();
     request.rows.push(row);
     let (mut verdicts, warnings) = create(context, caller, &request, true).await?;
     let is_new = verdicts.remove(0)?;
@@ -73,19 +72,15 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
         catalogue,
         ..CreateCustomerRequest::default()
     });
-    many(
-        context,
-        caller,
-        ImportCustomersRequest { catalogue, since, close, grace, contracts, rows: rows.collect() }.into(),
-    )
-    .await
+    many(context, caller, ImportCustomersRequest { catalogue, since, close, grace, contracts, rows: rows.collect() })
+        .await
 }
 
 /// Creates the customer of each row. A row that is refused holds no other up.
 pub async fn many(
     context: &Arc<Context>,
     caller: &Caller,
-    request: ImportCustomersRequestV2,
+    request: ImportCustomersRequest,
 ) -> Result<SignUpReply, ApiError> {
     let (verdicts, _) = create(context, caller, &request, false).await?;
     let refused = verdicts.iter().filter(|verdict| verdict.is_err()).count() as u32;
@@ -100,7 +95,7 @@ pub async fn many(
 async fn create(
     context: &Arc<Context>,
     caller: &Caller,
-    request: &ImportCustomersRequestV2,
+    request: &ImportCustomersRequest,
     is_single: bool,
 ) -> Result<(Vec<Verdict>, Vec<String>), ApiError> {
     admit(context, caller, request)?;
@@ -114,7 +109,7 @@ async fn create(
         let checked = async {
             let name = AccountId::new(&row.customer).map_err(|error| invalid(format!("customer: {error}")))?;
             caller.check_customer(&row.customer)?;
-            let (fields, terms) = (sign_up_fields_v2(row)?, terms_of(row, request)?);
+            let (fields, terms) = (sign_up_fields(row)?, terms_of(row, request)?);
             let (profile, catalogue) = (CustomerProfile::default().changed(&fields)?, table.catalogue(terms).await?);
             let mut start = dates.read(row, or(&row.since, &request.since), &catalogue)?;
             warnings.extend(start.warning.take());
@@ -189,7 +184,7 @@ pub fn check_kind(caller: &Caller, kind: &str) -> Result<(), ApiError> {
 }
 
 /// What concerns the call as a whole: its size, the caller's grant, the room on disks and in memory.
-fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequestV2) -> Result<(), ApiError> {
+fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequest) -> Result<(), ApiError> {
     let bytes: usize = request.contracts.iter().map(String::len).sum();
     if request.rows.len() > IMPORT_ROWS_MAX || bytes > CONTRACTS_BYTES_MAX {
         let detail = format!(
@@ -198,7 +193,7 @@ fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequestV2)
         );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
-    if request.rows.iter().map(CreateCustomerRequestV2::encoded_len).sum::<usize>() > IMPORT_BYTES_MAX {
+    if request.rows.iter().map(CreateCustomerRequest::encoded_len).sum::<usize>() > IMPORT_BYTES_MAX {
         let detail = format!("the rows exceed the limit of {IMPORT_BYTES_MAX} bytes; split them into several requests");
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
@@ -215,7 +210,7 @@ fn admit(context: &Context, caller: &Caller, request: &ImportCustomersRequestV2)
     Ok(context.disks.admit(|| context.voters())?)
 }
 
-fn terms_of<'r>(row: &'r CreateCustomerRequestV2, request: &'r ImportCustomersRequestV2) -> Result<Terms<'r>, Refusal> {
+fn terms_of<'r>(row: &'r CreateCustomerRequest, request: &'r ImportCustomersRequest) -> Result<Terms<'r>, Refusal> {
     let cycles = cycles_of(or(&row.close, &request.close), or(&row.grace, &request.grace))?;
     let catalogue = or(&row.catalogue, &request.catalogue);
     Ok(Terms {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use reckoner_files::zones::calendar_in;
-use reckoner_sdk::proto::CreateCustomerRequestV2;
+use reckoner_sdk::proto::CreateCustomerRequest;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -12,7 +12,7 @@ use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::contract::subscription::PlanSubscription;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::command::SignUpDates;
-use reckoner_shard::machine::enrolment::sign_up_warning;
+use reckoner_shard::machine::customers::enrolment::sign_up_warning;
 use reckoner_shard::pricing::active::Span;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::sign_up::BillingDay;
@@ -45,7 +45,7 @@ impl DateReader {
     }
 
     /// `since` is the start date of the row, or else that of its import.
-    pub fn read(&self, row: &CreateCustomerRequestV2, since: &str, catalogue: &Catalogue) -> Result<RowDates, Refusal> {
+    pub fn read(&self, row: &CreateCustomerRequest, since: &str, catalogue: &Catalogue) -> Result<RowDates, Refusal> {
         let zone = given(&row.zone).or(catalogue.sign_up.zone.as_deref()).unwrap_or_default();
         let (is_dated, since) = (!since.is_empty(), self.start_date(since, zone)?);
         let trial_until =

@@ -19,7 +19,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
 use reckoner_shard::contract::shared::document::SharedContractDocument;
 use reckoner_shard::machine::command::Enrolment;
-use reckoner_shard::machine::enrolment::MAIN_SUBSCRIPTION;
+use reckoner_shard::machine::customers::enrolment::MAIN_SUBSCRIPTION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::shared_terms::contract_at;
 

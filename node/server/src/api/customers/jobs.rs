@@ -14,7 +14,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::etags::ABSENT;
+use reckoner_shard::machine::customers::etags::ABSENT;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Status};
 

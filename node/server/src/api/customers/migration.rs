@@ -123,7 +123,6 @@ fn behaviour(config: &Config) -> Value {
         "smtp_plaintext": config.smtp_plaintext,
         "stripe_poll_seconds": config.stripe_poll_seconds,
         "tls_always": config.tls_always,
-        "tokens_name_any_account": config.tokens_name_any_account,
         "webhook_networks": config.webhook_networks,
     })
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::profiles::Profiles;
 use reckoner_sdk::proto::{
-    self, CreateCustomerRequestV2, ImportCustomersRequestV2, ListAccountsReply, ListAccountsRequest, ProfileReply,
-    SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequestV2,
+    self, CreateCustomerRequest, ImportCustomersRequest, ListAccountsReply, ListAccountsRequest, ProfileReply,
+    SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequest,
 };
-use reckoner_sdk::wire::profiles::{change_in_v2, profile_out, sign_up_fields_v2};
+use reckoner_sdk::wire::profiles::{change_in, profile_out, sign_up_fields};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::profile::CustomerProfile;
@@ -15,7 +15,7 @@ use reckoner_shard::base::profile::ProfileChange;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::machine::etags;
+use reckoner_shard::machine::customers::etags;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
@@ -35,10 +35,10 @@ const QUERY_BYTES_MAX: usize = 300;
 pub struct ProfilesService(pub Arc<Context>);
 
 impl Profiles for ProfilesService {
-    async fn create_v2(&self, request: Request<CreateCustomerRequestV2>) -> Result<Response<ProfileReply>, Status> {
+    async fn create(&self, request: Request<CreateCustomerRequest>) -> Result<Response<ProfileReply>, Status> {
         let (caller, row) = caller::split(request)?;
         let root = wire::account_in(&row.customer)?;
-        let profile = sign_up_fields_v2(&row).and_then(|fields| CustomerProfile::default().changed(&fields));
+        let profile = sign_up_fields(&row).and_then(|fields| CustomerProfile::default().changed(&fields));
         let (is_new, warnings) = import::one(&self.0, &caller, row).await?;
         Ok(Response::new(match profile.ok().filter(|_| is_new) {
             Some(profile) => {
@@ -48,7 +48,7 @@ impl Profiles for ProfilesService {
         }))
     }
 
-    async fn import_v2(&self, request: Request<ImportCustomersRequestV2>) -> Result<Response<SignUpReply>, Status> {
+    async fn import(&self, request: Request<ImportCustomersRequest>) -> Result<Response<SignUpReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(import::many(&self.0, &caller, request).await?))
     }
@@ -62,7 +62,7 @@ impl Profiles for ProfilesService {
         Ok(Response::new(proto::CustomerProfile { etag, ..profile_out(&root, profile) }))
     }
 
-    async fn update_v2(&self, request: Request<UpdateProfileRequestV2>) -> Result<Response<ProfileReply>, Status> {
+    async fn update(&self, request: Request<UpdateProfileRequest>) -> Result<Response<ProfileReply>, Status> {
         let (caller, request) = caller::split_conditional(request)?;
         Ok(Response::new(self.change(&caller, request).await?))
     }
@@ -84,10 +84,10 @@ impl ProfilesService {
     pub(in crate::api) async fn change(
         &self,
         caller: &Caller,
-        request: UpdateProfileRequestV2,
+        request: UpdateProfileRequest,
     ) -> Result<ProfileReply, ApiError> {
         import::check_kind(caller, "Hierarchy")?;
-        let (root, change) = (wire::account_in(&request.customer)?, change_in_v2(request)?);
+        let (root, change) = (wire::account_in(&request.customer)?, change_in(request)?);
         let (_, read) = wire::read_of(&self.0, &root, None).await?;
         let before = read.view.profile(&root)?;
         if !caller.if_match().is_empty() && !etags::matches(caller.if_match(), &etags::of_profile(&before)) {

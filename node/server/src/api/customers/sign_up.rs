@@ -13,7 +13,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::etags;
+use reckoner_shard::machine::customers::etags;
 use serde_json::Value;
 
 use super::jobs::{self, Change};

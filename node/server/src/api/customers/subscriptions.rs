@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::{
     ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
-    SubscriptionRequestV2 as WireRequest, SubscriptionSummary,
+    SubscriptionRequest as WireRequest, SubscriptionSummary,
 };
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::formats::THIRD_MACHINE;
@@ -13,9 +13,9 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
-use reckoner_shard::billing::quote::{Quote, quote};
+use reckoner_shard::billing::invoicing::difference::after;
+use reckoner_shard::billing::plans::quote::{Quote, quote};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::payer::Purchase;
@@ -24,8 +24,8 @@ use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDoc
 use reckoner_shard::contract::subscription_history::SubscriptionHistory;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
+use reckoner_shard::machine::changes::proposal::Proposal;
 use reckoner_shard::machine::command::{Command, Done};
-use reckoner_shard::machine::proposal::Proposal;
 use reckoner_shard::machine::state::RootRow;
 use reckoner_shard::pricing::catalogue::Catalogue;
 

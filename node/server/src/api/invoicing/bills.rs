@@ -9,13 +9,13 @@ use reckoner_sdk::proto::{
     EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
     ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
     PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
-    SubscriptionReply, SubscriptionRequestV2,
+    SubscriptionReply, SubscriptionRequest,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::cycle;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::invoicing::cycle;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::machine::query::View;
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
@@ -231,9 +231,9 @@ impl Bills for BillsService {
         Ok(Response::new(usage_query::query(&self.0, request.into_inner()).await?))
     }
 
-    async fn change_subscription_v2(
+    async fn change_subscription(
         &self,
-        request: Request<SubscriptionRequestV2>,
+        request: Request<SubscriptionRequest>,
     ) -> Result<Response<SubscriptionReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(subscriptions::change(&self.0, &caller, request).await?))

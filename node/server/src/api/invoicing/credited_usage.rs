@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::billing::bill::LineKind;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::LineKind;
+use reckoner_shard::billing::invoicing::kind::Kind;
 
 use super::issued::{IssuedBillRow, body_of, name_of};
 use crate::base::error::ApiError;

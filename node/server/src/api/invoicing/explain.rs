@@ -7,9 +7,9 @@ use reckoner_sdk::proto::{ExplainEntry, ExplainReply, ExplainRequest, UsageBehin
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::{BillBody, Line, Source};
-use reckoner_shard::billing::explain;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::body::explain;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
 use serde_json::Value;

@@ -8,7 +8,7 @@ use reckoner_sdk::proto::{
     ListUnpricedReply, ListUnpricedRequest, RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle,
     VoidRequest,
 };
-use reckoner_shard::billing::kind::ALL_THAT_IS_OPEN;
+use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
 
 use super::bills::deadline_of;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::{self, CreateInvoiceRequest, IssuedReply};
 use reckoner_shard::base::money::{Quantity, Rate, parse_scaled};
-use reckoner_shard::billing::kind::{Cause, OneOff, OneOffLine};
+use reckoner_shard::billing::invoicing::kind::{Cause, OneOff, OneOffLine};
 use tokio::time::Instant;
 
 use super::requested_run::RequestedRun;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use reckoner_sdk::proto::{Bill, BillSummary, Role};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
 use reckoner_shard::books::payer::Payer;
-use reckoner_shard::machine::books_query::PayerBooks;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::slot_of;
 
 use super::issued::{IssuedBillRow, body_of};

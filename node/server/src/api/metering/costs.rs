@@ -8,8 +8,8 @@ use reckoner_sdk::proto::{Attribute, CostRow, QueryCostsReply, QueryCostsRequest
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::costs::{Cost, CostKey, daily_costs};
-use reckoner_shard::billing::difference::after;
-use reckoner_shard::machine::fold_source::FoldSource;
+use reckoner_shard::billing::invoicing::difference::after;
+use reckoner_shard::machine::invoicing::fold_source::FoldSource;
 use reckoner_shard::pricing::catalogue::Meter;
 use tonic::{Request, Response, Status};
 
@@ -75,14 +75,17 @@ fn report(source: &Source, is_final: bool, request: &QueryCostsRequest) -> Resul
     let attributes = BTreeSet::from_iter(attributes).into_iter().map(|name| format!("{ATTRIBUTE}{name}"));
     let has_value = |name: &&str| costs.keys().any(|key| !dimension(fold, name, key).is_empty());
 
-    let mut reply = QueryCostsReply::default();
-    (reply.cycle, reply.currency) = (fold.cycle.to_string(), currency.to_string());
-    reply.first_day = period.from.date().to_string();
-    reply.last_day = Timestamp(period.until.0 - 1).date().to_string();
-    reply.cost = Money(costs.values().map(|cost| cost.subtotal.0 + cost.discount.0).sum()).digits(currency);
-    reply.rows = sums.values().map(|(key, sum)| columns.row(key, sum)).collect();
-    reply.meters_without_days = meters.into_iter().filter(lacks_days).map(str::to_owned).collect();
-    reply.dimensions = DIMENSIONS.into_iter().filter(has_value).map(str::to_owned).chain(attributes).collect();
+    let reply = QueryCostsReply {
+        cycle: fold.cycle.to_string(),
+        currency: currency.to_string(),
+        first_day: period.from.date().to_string(),
+        last_day: Timestamp(period.until.0 - 1).date().to_string(),
+        cost: Money(costs.values().map(|cost| cost.subtotal.0 + cost.discount.0).sum()).digits(currency),
+        rows: sums.values().map(|(key, sum)| columns.row(key, sum)).collect(),
+        meters_without_days: meters.into_iter().filter(lacks_days).map(str::to_owned).collect(),
+        dimensions: DIMENSIONS.into_iter().filter(has_value).map(str::to_owned).chain(attributes).collect(),
+        ..Default::default()
+    };
     Ok(reply)
 }
 
@@ -137,8 +140,10 @@ impl<'a> CostColumns<'a> {
         let additive = meter_of(self.fold, key.meter.as_str()).filter(|meter| meter.aggregation.rules().is_additive);
         let quantity = || additive.map(|meter| print_scaled(sum.quantity, meter.scale)).unwrap_or_default();
 
-        let mut row = CostRow::default();
-        row.day = self.by_day.then(|| key.day.map(|day| day.date().to_string()).unwrap_or_default());
+        let mut row = CostRow {
+            day: self.by_day.then(|| key.day.map(|day| day.date().to_string()).unwrap_or_default()),
+            ..Default::default()
+        };
         [row.meter, row.sku, row.service, row.account, row.payer, row.group, row.operation, row.region] =
             DIMENSIONS.map(value);
         row.attributes = self.names.iter().filter_map(attribute).collect();

@@ -11,7 +11,7 @@ use reckoner_sdk::proto::push_reply::Result as Pushed;
 use reckoner_sdk::proto::rpc::usage::Usage;
 use reckoner_sdk::proto::{
     CalendarsReply, CalendarsRequest, FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply,
-    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequestV2, ResolveReply, ResolveRequest,
+    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest,
     UsageSettingsReply, UsageSettingsRequest,
 };
 use reckoner_sdk::wire::usage::RowVerdicts;
@@ -103,7 +103,7 @@ impl Usage for UsageService {
         }))
     }
 
-    async fn push_rows_v2(&self, request: Request<PushRowsRequestV2>) -> Result<Response<PushRowsReply>, Status> {
+    async fn push_rows(&self, request: Request<PushRowsRequest>) -> Result<Response<PushRowsReply>, Status> {
         let (caller, request) = caller::split(request)?;
         usage::admit(&caller, request.rows.len())?;
         let (bytes, is_archived) = (prost::Message::encoded_len(&request), properties::are_kept(&self.0));

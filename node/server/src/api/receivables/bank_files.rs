@@ -10,11 +10,11 @@ use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::cash::instrument::{PostalAddress, check_iban, is_in_eea};
+use reckoner_shard::books::cash::payment::{Direction, Route};
+use reckoner_shard::books::cash::reference::Reference;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::{PostalAddress, check_iban, is_in_eea};
 use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
-use reckoner_shard::books::payment::{Direction, Route};
-use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 

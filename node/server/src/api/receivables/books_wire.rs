@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto;
 use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::books::cash::instrument::{Instrument, Means, PostalAddress};
+use reckoner_shard::books::cash::payment::Payment;
+use reckoner_shard::books::cash::reference::Reference;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::{Instrument, Means, PostalAddress};
-use reckoner_shard::books::payment::Payment;
-use reckoner_shard::books::reference::Reference;
-use reckoner_shard::machine::books_query::PayerBooks;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::SLOTS;
 
 use crate::api::wire;

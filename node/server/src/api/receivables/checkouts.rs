@@ -6,10 +6,10 @@ use reckoner_sdk::proto::{Checkout, CompleteCheckoutRequest, CreateCheckoutReque
 use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{HOUR, SECOND};
-use reckoner_shard::books::instrument::Means;
+use reckoner_shard::books::cash::instrument::Means;
 use reckoner_shard::books::ledger::{Item, PaymentId, total};
-use reckoner_shard::machine::books_query::PayerBooks;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::slot_of;
 
 use super::books_wire::{needed, optional, payer_in};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use reckoner_sdk::proto::rpc::collection::Collection;
 use reckoner_sdk::proto::*;
 use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::cash::instrument::{Means, PostalAddress};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::{Means, PostalAddress};
 use tonic::{Request, Response, Status};
 
 use super::payments::{PaymentsService, means_in, name_in};

@@ -6,7 +6,7 @@ use reckoner_sdk::proto::{FailedMail, ListFailedMailReply, MailReply};
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::mail::{MAIL_LANE, MailFailure};
+use reckoner_shard::books::notify::mail::{MAIL_LANE, MailFailure};
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 

@@ -8,7 +8,7 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::bank_entry::{BankEntry, EntryStage};
+use reckoner_shard::books::bank::bank_entry::{BankEntry, EntryStage};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::MEMORY_DAYS;
 use reckoner_shard::machine::command::Done;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckoner_sdk::proto::Payment;
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::payment::{Notice, NoticeKind, RefusalClass};
+use reckoner_shard::books::cash::payment::{Notice, NoticeKind, RefusalClass};
 
 use super::books_wire::{needed, payer_in};
 use crate::apply::upgrade::cluster_supports;

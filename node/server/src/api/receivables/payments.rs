@@ -7,13 +7,13 @@ use reckoner_sdk::proto::*;
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::instrument::{BankAccount, Means};
+use reckoner_shard::books::cash::instrument::{BankAccount, Means};
+use reckoner_shard::books::cash::payment::{Dispute, Notice, NoticeKind, RefusalClass, Route};
+use reckoner_shard::books::cash::reference::Reference;
 use reckoner_shard::books::payer;
-use reckoner_shard::books::payment::{Dispute, Notice, NoticeKind, RefusalClass, Route};
-use reckoner_shard::books::reference::Reference;
-use reckoner_shard::machine::books_query::PayerBooks;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
@@ -181,7 +181,7 @@ impl Payments for PaymentsService {
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 
-    async fn receive_v2(&self, request: Request<ReceiveRequestV2>) -> Reply<PayerReply> {
+    async fn receive(&self, request: Request<ReceiveRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
         let (reference, items) = (reference_in(&own.reference)?, self.items(&own.customer, own.items).await?);
         let amount = (needed("amount", &own.amount)?, optional("currency", &own.currency)?);

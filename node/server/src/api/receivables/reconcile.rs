@@ -7,10 +7,10 @@ use reckoner_sdk::proto::{ReconcileReply, ReconcileRequest};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
+use reckoner_shard::books::cash::instrument::{BankAccount, Means};
+use reckoner_shard::books::cash::payment::{Direction, Payment, Route};
+use reckoner_shard::books::cash::reference::Reference;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::{BankAccount, Means};
-use reckoner_shard::books::payment::{Direction, Payment, Route};
-use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 
 use crate::bank::order_text;

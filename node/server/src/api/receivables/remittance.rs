@@ -8,10 +8,10 @@ use std::sync::Arc;
 use reckoner_sdk::proto::{ListPayersRequest, Opening, Payment};
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::bill_number;
-use reckoner_shard::books::bank_entry::BankEntry;
+use reckoner_shard::billing::body::bill::bill_number;
+use reckoner_shard::books::bank::bank_entry::BankEntry;
+use reckoner_shard::books::cash::payment::Route;
 use reckoner_shard::books::ledger::{ItemKey, PaymentId, total};
-use reckoner_shard::books::payment::Route;
 
 use super::books_wire::payer_in;
 use super::cited_numbers::CitedNumbers;

@@ -9,9 +9,9 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{Period, Timestamp};
-use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::event::{Event, EventKind, SaleChange};
+use reckoner_shard::books::notify::event::{Event, EventKind, SaleChange};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, SlotData};
 use tonic::{Request, Response, Status};

@@ -2,9 +2,9 @@
 
 use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::books::cash::settlement::{Settlement, SettlementMethod};
 use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::settlement::{Settlement, SettlementMethod};
-use reckoner_shard::machine::books_query::PayerBooks;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 
 use crate::routing::context::Context;
 

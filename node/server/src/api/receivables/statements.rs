@@ -11,9 +11,9 @@ use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::{PayerAction, SlotAction};
-use reckoner_shard::books::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
+use reckoner_shard::books::bank::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
+use reckoner_shard::books::cash::payment::Route;
 use reckoner_shard::books::ledger::PaymentId;
-use reckoner_shard::books::payment::Route;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
 

@@ -9,14 +9,14 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
-use reckoner_shard::books::bank_entry::EntryStage;
+use reckoner_shard::books::bank::bank_entry::EntryStage;
+use reckoner_shard::books::cash::payment::{Direction, PaymentState};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::PaymentId;
-use reckoner_shard::books::mail::MAIL_LANE;
-use reckoner_shard::books::page::{PageId, RECENT_DAYS};
+use reckoner_shard::books::notify::mail::MAIL_LANE;
 use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
-use reckoner_shard::books::payer_table::PayerKey;
-use reckoner_shard::books::payment::{Direction, PaymentState};
+use reckoner_shard::books::storage::page::{PageId, RECENT_DAYS};
+use reckoner_shard::books::storage::payer_table::PayerKey;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 

@@ -12,7 +12,7 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::payment_terms::CLEAR;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::Item;
-use reckoner_shard::machine::open_items::OpenLedger;
+use reckoner_shard::machine::receivables::open_items::OpenLedger;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan, amount, keep_first};
 use crate::base::error::ApiError;

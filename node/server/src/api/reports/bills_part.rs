@@ -7,12 +7,12 @@ use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
 use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::bill_number;
-use reckoner_shard::billing::codec;
-use reckoner_shard::billing::kind::Kind;
-use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain_fold::PlainWriters;
-use reckoner_shard::machine::roots::Root;
+use reckoner_shard::billing::body::bill::bill_number;
+use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::invoicing::kind::Kind;
+use reckoner_shard::machine::customers::roots::Root;
+use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::SlotScan;

@@ -2,8 +2,8 @@
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::invoicing::kind::Kind;
 
 use super::slots::SlotScan;
 use crate::api::invoicing::issued;

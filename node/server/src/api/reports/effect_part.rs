@@ -11,10 +11,10 @@ use reckoner_sdk::proto::{EffectPartRequest, EffectRow, EffectSummary};
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain_fold::PlainWriters;
-use reckoner_shard::machine::plain_forecast::Forecaster;
-use reckoner_shard::machine::plain_root::PlainRoot;
+use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::plain::plain_forecast::Forecaster;
+use reckoner_shard::machine::plain::plain_root::PlainRoot;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 

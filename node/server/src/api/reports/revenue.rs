@@ -11,7 +11,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::attribute::in_steps;
+use reckoner_shard::billing::rating::attribute::in_steps;
 use reckoner_shard::books::revenue::{RevenueRow, RevenueSums};
 use tokio::time::Instant;
 

@@ -9,10 +9,10 @@ use reckoner_sdk::proto::SlotInterval;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::newest_counting;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::billing::invoicing::cycle::newest_counting;
+use reckoner_shard::machine::customers::roots::Root;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::roots::Root;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::SLOTS;
 

@@ -8,11 +8,11 @@ use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{CycleSummary, SummaryPartRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain_fold::PlainWriters;
-use reckoner_shard::machine::plain_forecast::Forecaster;
+use reckoner_shard::machine::customers::roots::Root;
+use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::plain::plain_forecast::Forecaster;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::roots::Root;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::{CUSTOMER_PATIENCE, CUSTOMERS_AT_ONCE, SlotScan, top_in};

@@ -8,8 +8,8 @@ use reckoner_sdk::proto::{CurrencySummary, CycleSummary, OverviewRow, ServiceSum
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::{BillBody, LineKind, bill_number};
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::{BillBody, LineKind, bill_number};
+use reckoner_shard::billing::invoicing::kind::Kind;
 
 use super::slots::{amount, entry_of, keep_first};
 

@@ -74,8 +74,7 @@ impl Storefront {
     pub async fn choices(&self, context: &Arc<Context>, caller: &Caller) -> Result<SelfServiceChoices, ApiError> {
         let (offered, currency) = (&self.catalogue.self_service, self.catalogue.currency);
         let may = |permission: Permission| permission.is_held_by(caller);
-        let mut choices = SelfServiceChoices::default();
-        choices.currency = currency.to_string();
+        let mut choices = SelfServiceChoices { currency: currency.to_string(), ..Default::default() };
         if may(Permission::Credits) {
             choices.credits = offered.credits.iter().map(|amount| amount.digits(currency)).collect();
         }
@@ -132,8 +131,7 @@ impl Storefront {
         let meters = meters.filter_map(|meter| catalogue.meter_by_id(meter.id.as_str()));
         let skus: BTreeSet<_> = meters.flat_map(|meter| catalogue.skus_of(meter)).collect();
 
-        let mut offer = SellerOffer::default();
-        (offer.service, offer.name) = (service.to_owned(), name.to_owned());
+        let mut offer = SellerOffer { service: service.to_owned(), name: name.to_owned(), ..Default::default() };
         offer.accepted = self.agreements.offer(service).is_some();
         offer.prices = skus.into_iter().take(OFFER_PRICES_MAX).map(|sku| self.price_out(catalogue.sku(*sku))).collect();
         offer
@@ -147,12 +145,15 @@ impl Storefront {
             rate: tier.rate.to_string(),
             flat: tier.flat.to_string(),
         };
-        let mut out = OfferPrice::default();
-        out.name = sku.name.as_deref().unwrap_or(sku.id.as_str()).to_owned();
-        out.unit =
-            ladder.package.map_or_else(|| sku.unit.to_string(), |package| format!("{} {}", package.size, sku.unit));
-        out.model = name_of(ladder.model);
-        out.tiers = ladder.tiers.iter().map(tier_out).collect();
+        let out = OfferPrice {
+            name: sku.name.as_deref().unwrap_or(sku.id.as_str()).to_owned(),
+            unit: ladder
+                .package
+                .map_or_else(|| sku.unit.to_string(), |package| format!("{} {}", package.size, sku.unit)),
+            model: name_of(ladder.model),
+            tiers: ladder.tiers.iter().map(tier_out).collect(),
+            ..Default::default()
+        };
         out
     }
 
@@ -165,9 +166,12 @@ impl Storefront {
             Ok(profile.recipient(contract.as_ref().and_then(|contract| BillToDocument::of(&contract.bill_to, &root))))
         });
         let BillToDocument { address: lines, country, tax_id, city, postal_code, state, .. } = recipient.await?;
-        let mut address = PostalAddress::default();
-        (address.lines, address.country, address.tax_id) =
-            (lines, country.unwrap_or_default(), tax_id.unwrap_or_default());
+        let address = PostalAddress {
+            lines,
+            country: country.unwrap_or_default(),
+            tax_id: tax_id.unwrap_or_default(),
+            ..Default::default()
+        };
         [address.city, address.postal_code, address.state] = [city, postal_code, state].map(Option::unwrap_or_default);
         Ok(address)
     }

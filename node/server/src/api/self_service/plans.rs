@@ -76,7 +76,7 @@ async fn send(
     caller: &Caller,
     request: SubscriptionRequest,
 ) -> Result<SubscriptionReply, ApiError> {
-    Ok(SubscriptionReply { warnings: Vec::new(), ..subscriptions::change(context, caller, request.into()).await? })
+    Ok(SubscriptionReply { warnings: Vec::new(), ..subscriptions::change(context, caller, request).await? })
 }
 
 fn subscribe(

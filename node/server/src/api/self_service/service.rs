@@ -6,7 +6,7 @@ use reckoner_sdk::proto::rpc::self_service::SelfService;
 use reckoner_sdk::proto::{
     AcceptOfferRequest, BuyCreditsRequest, ChoosePlanRequest, CreateSessionRequest, CustomerSession, GrantReply,
     ListChoicesRequest, SelfServiceChoices, SelfServiceReply, SetAddressRequest, SubscriptionReply,
-    UpdateProfileRequestV2,
+    UpdateProfileRequest,
 };
 use reckoner_shard::base::money::Money;
 use reckoner_shard::contract::changes::request::ChangeRequest;
@@ -93,7 +93,7 @@ impl SelfService for SelfServiceApi {
         if address.is_empty() {
             return Err(ApiError::invalid("the address is empty; set `lines` to the lines of the address").into());
         }
-        let mut update = UpdateProfileRequestV2::default();
+        let mut update = UpdateProfileRequest::default();
         if postal_code.is_some() || state.is_some() {
             // They need a country, which may so far be only in the contract.
             update.country = Some(storefront.address(&self.0).await?.country);
@@ -105,7 +105,6 @@ impl SelfService for SelfServiceApi {
 }
 
 fn reply_of(verdict: String) -> Response<SelfServiceReply> {
-    let mut reply = SelfServiceReply::default();
-    reply.verdict = verdict;
+    let reply = SelfServiceReply { verdict, ..Default::default() };
     Response::new(reply)
 }

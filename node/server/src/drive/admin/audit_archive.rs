@@ -10,7 +10,7 @@ use std::time::Duration;
 use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::time::{Instant, sleep};
 
 use crate::apply::upgrade::cluster_supports;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::billing::bill::FIRST_MACHINE;
+use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 use reckoner_shard::machine::command::Command;
 use tokio::time::Instant;
 

@@ -12,11 +12,11 @@ use reckoner_raft::error::Error;
 use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
-use reckoner_shard::machine::due::DueStep;
-use reckoner_shard::machine::plain_close::PlainDue;
+use reckoner_shard::machine::invoicing::due::DueStep;
+use reckoner_shard::machine::plain::plain_close::PlainDue;
 use reckoner_shard::placement::slot_of;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -505,7 +505,7 @@ fn billed_by_slot(billed: &[&BilledRoot]) -> Vec<Command> {
 
 #[cfg(test)]
 mod tests {
-    use reckoner_shard::billing::cycle::BillHash;
+    use reckoner_shard::billing::invoicing::cycle::BillHash;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use reckoner_raft::error::Error;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::kind::Cause;
-use reckoner_shard::machine::due::{Due, DueStep};
+use reckoner_shard::billing::invoicing::kind::Cause;
+use reckoner_shard::machine::invoicing::due::{Due, DueStep};
 
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::billing::kind::{Cause, Kind};
+use reckoner_shard::billing::invoicing::kind::{Cause, Kind};
 use reckoner_shard::machine::command::Command;
-use reckoner_shard::machine::due::Threshold;
+use reckoner_shard::machine::invoicing::due::Threshold;
 
 use crate::base::workers;
 use crate::replica::billing::{self, FoldScope};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::machine::command::{Command, Verdict};
-use reckoner_shard::machine::level_outbox::LevelRecord;
+use reckoner_shard::machine::moves::level_outbox::LevelRecord;
 use tokio::time::timeout;
 
 use crate::replica::shard::Shard;

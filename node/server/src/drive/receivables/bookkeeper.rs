@@ -16,9 +16,9 @@ use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{MINUTE, Timestamp};
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::ledger::PaymentId;
-use reckoner_shard::books::mail::MAIL_LANE;
-use reckoner_shard::machine::books_query::{BooksQuestion, WatchedSlot};
+use reckoner_shard::books::notify::mail::MAIL_LANE;
 use reckoner_shard::machine::command::{CommandOutcome, Done};
+use reckoner_shard::machine::receivables::books_query::{BooksQuestion, WatchedSlot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 

@@ -15,12 +15,12 @@ use reckoner_raft::error::Error;
 use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::instrument::Means;
+use reckoner_shard::books::cash::instrument::Means;
+use reckoner_shard::books::cash::payment::{Direction, Dispute, Notice, NoticeKind, PaymentState, RefusalClass};
+use reckoner_shard::books::cash::rounding::card_amount;
 use reckoner_shard::books::ledger::PaymentId;
-use reckoner_shard::books::payment::{Direction, Dispute, Notice, NoticeKind, PaymentState, RefusalClass};
-use reckoner_shard::books::rounding::card_amount;
-use reckoner_shard::machine::books_query::Errand;
 use reckoner_shard::machine::command::{CommandOutcome, Done};
+use reckoner_shard::machine::receivables::books_query::Errand;
 use tokio::time::sleep;
 
 use crate::outside::provider::{self, Answer, Order, Outcome, Preparation, Provider};

@@ -11,12 +11,12 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::party::EInvoiceProfile;
 use reckoner_shard::base::payment_terms::CLEAR;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::event::{Event, EventKind};
+use reckoner_shard::books::cash::payment::{Direction, PaymentState, RefusalClass};
+use reckoner_shard::books::cash::settlement::SettlementMethod;
 use reckoner_shard::books::ledger::{Item, ItemKey};
-use reckoner_shard::books::payment::{Direction, PaymentState, RefusalClass};
-use reckoner_shard::books::settlement::SettlementMethod;
-use reckoner_shard::machine::books_query::PayerBooks;
+use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::PayerBooks;
 
 use crate::base::mail_link::MailLink;
 use crate::outside::mail::smtp::{Mail, MailError};

@@ -9,9 +9,9 @@ use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::{DAY, HOUR, MINUTE, SECOND, Timestamp};
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::event::Event;
-use reckoner_shard::books::feed::{Feed, LaneFailure, LaneProgress};
-use reckoner_shard::books::mail::{MAIL_LANE, MailFailure};
+use reckoner_shard::books::notify::event::Event;
+use reckoner_shard::books::notify::feed::{Feed, LaneFailure, LaneProgress};
+use reckoner_shard::books::notify::mail::{MAIL_LANE, MailFailure};
 use tokio::time::Instant;
 
 use super::mail_content::{EVENT_TYPES, MailWriter};

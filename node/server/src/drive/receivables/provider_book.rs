@@ -9,10 +9,10 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::cash::instrument::Means;
+use reckoner_shard::books::cash::payment::{Direction, Notice, NoticeKind, Payment, Route, check_fee};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::MEMORY_DAYS;
-use reckoner_shard::books::payment::{Direction, Notice, NoticeKind, Payment, Route, check_fee};
 use reckoner_shard::machine::command::Done;
 
 use super::errands;

@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::codec;
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::body::codec;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::event::{Event, EventKind};
 use reckoner_shard::books::fee_shares::{FeeShares, credited_cycles, fee_shares, has_late_discount};
+use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::books::revenue::RevenueSums;
-use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::issued_month::MonthPages;
-use reckoner_shard::machine::plain_fold::PlainWriters;
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::plain::issued_month::MonthPages;
+use reckoner_shard::machine::plain::plain_fold::PlainWriters;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, SlotData};
 

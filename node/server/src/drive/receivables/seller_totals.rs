@@ -11,7 +11,7 @@ use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::sales::ListingKey;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::sales::totals::TotalAction;
-use reckoner_shard::machine::sellers::TotalsDue;
+use reckoner_shard::machine::receivables::sellers::TotalsDue;
 use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 

@@ -10,14 +10,14 @@ use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::Source;
+use reckoner_shard::billing::body::bill::Source;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
-use reckoner_shard::machine::books_query::{WatchedCustomer, WatchedSlot};
+use reckoner_shard::books::notify::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
+use reckoner_shard::machine::invoicing::wallets::Wallets;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::receivables::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::state::Blobs;
-use reckoner_shard::machine::wallets::Wallets;
 use tokio::time::{Instant, sleep};
 
 use crate::base::workers;

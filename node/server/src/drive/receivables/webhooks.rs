@@ -9,8 +9,8 @@ use reckoner_sdk::trust::secret::Secret;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::event::Event;
-use reckoner_shard::books::feed::{Feed, LaneFailure, LaneProgress};
+use reckoner_shard::books::notify::event::Event;
+use reckoner_shard::books::notify::feed::{Feed, LaneFailure, LaneProgress};
 use tokio::time::Instant;
 
 use super::provider_book;

@@ -3,7 +3,7 @@
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
-use reckoner_shard::books::rounding::card_amount;
+use reckoner_shard::books::cash::rounding::card_amount;
 
 /// Stripe lists UGX here too, but its table of special cases says that UGX and ISK take two decimals.
 const ZERO_DECIMALS: [&str; 15] =

@@ -2,7 +2,7 @@
 
 use reckoner_sdk::proto::{AllowanceRow, AuthorizeReply};
 use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::billing::plan_terms::User;
+use reckoner_shard::billing::plans::plan_terms::User;
 use reckoner_shard::contract::terms::{Clause, Mechanism};
 use reckoner_shard::machine::authorization::call::{AuthorizationCall, Denial};
 use reckoner_shard::machine::authorization::rater::{CycleStanding, Rater, Remainder};

@@ -11,9 +11,9 @@ use reckoner_raft::group::AppliedProposal;
 use reckoner_sdk::error::Error as ClientError;
 use reckoner_sdk::proto::{self, push_reply};
 use reckoner_shard::base::id::{ShardId, Slot};
-use reckoner_shard::machine::codec::decode_outcome;
 use reckoner_shard::machine::command::{BatchVerdict, Outcome, Verdict, VerdictRange};
-use reckoner_shard::machine::sealing::SEALING_MACHINE;
+use reckoner_shard::machine::encoding::codec::decode_outcome;
+use reckoner_shard::machine::metering::sealing::SEALING_MACHINE;
 use reckoner_shard::usage::segment::{Batch, Mode};
 use tokio::time::Instant;
 

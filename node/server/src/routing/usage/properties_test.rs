@@ -12,7 +12,7 @@ use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::{Authorization, Client};
-use reckoner_sdk::proto::{Document, PushRowsRequestV2, SetArchiveRequest, VerdictKind};
+use reckoner_sdk::proto::{Document, PushRowsRequest, SetArchiveRequest, VerdictKind};
 use reckoner_sdk::wire::usage::row_with_properties;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::usage::record::UsageRecord;
@@ -49,8 +49,7 @@ async fn start(nodes: u64) -> LocalCluster {
 }
 
 async fn set_archive(client: &Client, folder: &Path) {
-    let mut request = SetArchiveRequest::default();
-    request.location = folder.display().to_string();
+    let request = SetArchiveRequest { location: folder.display().to_string(), ..Default::default() };
     client.set_archive(request).await.unwrap();
 }
 
@@ -106,10 +105,12 @@ fn of_size(bytes: usize) -> String {
 }
 
 async fn push_rows(client: &Client, rows: impl IntoIterator<Item = (UsageRecord, &str)>) -> Vec<VerdictKind> {
-    let mut request = PushRowsRequestV2::default();
-    request.producer = "grpc".to_owned();
-    request.rows = rows.into_iter().map(|(record, properties)| row_with_properties(&record, 0, properties)).collect();
-    client.push_rows_v2(request).await.unwrap().verdicts.iter().map(|verdict| verdict.kind()).collect()
+    let request = PushRowsRequest {
+        producer: "grpc".to_owned(),
+        rows: rows.into_iter().map(|(record, properties)| row_with_properties(&record, 0, properties)).collect(),
+        ..Default::default()
+    };
+    client.push_rows(request).await.unwrap().verdicts.iter().map(|verdict| verdict.kind()).collect()
 }
 
 /// Packs records in the client. Returns how many were accepted and rejected.
@@ -208,9 +209,11 @@ async fn records_with_the_largest_properties_are_split_into_batches() {
     });
     assert!(join_all(calls).await.into_iter().all(|reply| reply.unwrap().allowed));
 
-    let mut request = PushRowsRequestV2::default();
-    request.rows = records("large", 10_000).iter().map(|record| row_with_properties(record, 0, &largest)).collect();
-    let error = client.push_rows_v2(request).await.unwrap_err();
+    let request = PushRowsRequest {
+        rows: records("large", 10_000).iter().map(|record| row_with_properties(record, 0, &largest)).collect(),
+        ..Default::default()
+    };
+    let error = client.push_rows(request).await.unwrap_err();
     assert!(!error.retryable() && error.to_string().contains("limit"), "{error}");
 
     let found = archived(&client, folder.path()).await;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::AppliedProposal;
 use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::machine::codec::{decode_outcome, encode_outcome};
 use reckoner_shard::machine::command::{BatchVerdict, Outcome, UsageNotes};
+use reckoner_shard::machine::encoding::codec::{decode_outcome, encode_outcome};
 use reckoner_shard::usage::id_runs::IdFindings;
 use reckoner_shard::usage::segment::Batch;
 

@@ -6,7 +6,7 @@ use crate::base::party::BillToDocument;
 use crate::base::profile::{CustomerProfile, ProfileChange};
 use crate::base::refusal::Reason;
 use crate::machine::command::*;
-use crate::machine::profiles::ProfileHistory;
+use crate::machine::customers::profiles::ProfileHistory;
 use crate::machine::tests::test_shard::*;
 
 fn name(text: &str) -> ProfileChange {

@@ -6,7 +6,7 @@ use reckoner_files::archive::Row;
 use reckoner_shard::base::id::{AccountId, Currency, MeterId, SkuId};
 use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::base::time::{CycleId, SECOND, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, CatalogueVersion, CounterValue, Difference, Item};
+use reckoner_shard::billing::body::bill::{BillBody, CatalogueVersion, CounterValue, Difference, Item};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::series::SeriesKey;

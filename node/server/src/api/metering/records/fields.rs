@@ -215,8 +215,10 @@ mod tests {
             "gone": null, "region": "eu", "meter": "m", "a.b": {"c": [1, {"d": "x=y"}]}, "tiny": -5e-2, "user": "bob"}"#;
         let row = Row { properties: Some(properties), attributes: Some(r#"{"model":"o1"}"#), ..row(0, 0, 600) };
         let allows = |conditions: &str| {
-            let mut request = ListRecordsRequest::default();
-            request.r#where = conditions.split(' ').map(str::to_owned).collect();
+            let request = ListRecordsRequest {
+                r#where: conditions.split(' ').map(str::to_owned).collect(),
+                ..Default::default()
+            };
             Filter::of(&request).map(|filter| filter.allows(&row)).ok()
         };
         for conditions in [

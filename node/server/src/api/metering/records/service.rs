@@ -11,9 +11,9 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, bill_number};
-use reckoner_shard::billing::cycle::Status as CycleStatus;
-use reckoner_shard::billing::kind::Kind;
+use reckoner_shard::billing::body::bill::{BillBody, bill_number};
+use reckoner_shard::billing::invoicing::cycle::Status as CycleStatus;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::machine::query::{UsageLine, View};
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
@@ -68,9 +68,11 @@ impl Records for RecordsService {
             true => links::check(&self.context, &caller).err(),
             false => archive::open(&self.context).err(),
         };
-        let mut reply = RecordsAvailability::default();
-        reply.available = obstacle.is_none();
-        reply.reason = obstacle.map(|error| error.words().1).unwrap_or_default();
+        let reply = RecordsAvailability {
+            available: obstacle.is_none(),
+            reason: obstacle.map(|error| error.words().1).unwrap_or_default(),
+            ..Default::default()
+        };
         Ok(Response::new(reply))
     }
 }

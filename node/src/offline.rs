@@ -4,14 +4,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use reckoner_cli::backup::{BackupChoice, report_loss};
+use reckoner_cli::admin::backup::{BackupChoice, report_loss};
 use reckoner_cli::output::{Out, shell_word};
 use reckoner_cli::{Exit, Globals};
 use reckoner_files::backup::check::Backup;
 use reckoner_server::base::config::LISTEN;
 
-use super::recover::{self, Report};
-use super::restore::{check_empty, restore};
+use reckoner_server::offline::recover::{self, Report};
+use reckoner_server::offline::restore::{check_empty, restore};
 
 /// `node ...`
 #[derive(Subcommand, Clone, Debug)]

@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use reckoner_client::files::documents::{Document, check, read_source};
-use reckoner_client::files::finding::Source;
-use reckoner_client::files::import::build::{ImportOptions, ImportedCatalogue, build};
-use reckoner_client::files::import::item::{Pick, Treatment};
-use reckoner_client::files::import::{aws, oci};
+use reckoner_files::documents::{Document, check, read_source};
+use reckoner_files::import::build::{ImportOptions, ImportedCatalogue, build};
+use reckoner_files::import::item::{Pick, Treatment};
+use reckoner_files::import::{aws, oci};
+use reckoner_sdk::source::finding::Source;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::bill::BillBody;
-use reckoner_shard::billing::view::{BillView, LineView, MadeBy};
+use reckoner_shard::billing::body::bill::BillBody;
+use reckoner_shard::billing::body::view::{BillView, LineView, MadeBy};
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::pricing::document::{CatalogueDocument, SkuDocument};
 use reckoner_shard::usage::record::UsageRecord;
@@ -21,7 +21,7 @@ use rust_decimal::Decimal;
 use serde_json::{Value, json};
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/price-lists")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/price-lists")
 }
 
 fn read_json(file: &str) -> Value {

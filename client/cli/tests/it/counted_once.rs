@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use proptest::prelude::*;
-use reckoner_client::batch::batcher::Batcher;
-use reckoner_client::batch::gather::{BatchSettings, NotTaken, Totals};
-use reckoner_client::batch::records::{AnsweredRecords, Series};
-use reckoner_client::client::{Client, ClientConfig};
+use reckoner_sdk::batch::batcher::Batcher;
+use reckoner_sdk::batch::gather::{BatchSettings, NotTaken, Totals};
+use reckoner_sdk::batch::records::{AnsweredRecords, Series};
+use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::Timestamp;

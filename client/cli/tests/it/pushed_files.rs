@@ -3,7 +3,7 @@
 
 use crate::cli::{reckoner, write};
 use crate::fake::{Fake, Faults};
-use reckoner_client::cli::Exit;
+use reckoner_cli::Exit;
 
 fn line(account: &str, quantity: &str) -> String {
     with_id("", account, quantity)

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
-use reckoner_client::cli::{Command, Exit, Globals, parse_from, run};
-use reckoner_client::files::documents::{Document, read_files};
-use reckoner_client::files::usage::UsageReader;
-use reckoner_client::trust::credentials::Credentials;
+use reckoner_cli::{Command, Exit, Globals, parse_from, run};
+use reckoner_files::documents::{Document, read_files};
+use reckoner_files::usage::UsageReader;
+use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::usage::record::UsageRecord;
 
@@ -78,7 +78,7 @@ async fn bills_are_simulated_from_files() {
 #[tokio::test]
 async fn price_lists_are_imported_and_schemas_printed() {
     let folder = tempfile::tempdir().unwrap();
-    let lists = format!("{}/../examples/price-lists", env!("CARGO_MANIFEST_DIR"));
+    let lists = format!("{}/../../examples/price-lists", env!("CARGO_MANIFEST_DIR"));
     let (oci, out) = (format!("{lists}/oci-prices-usd.json"), folder.path().join("oci.yaml").display().to_string());
     let import =
         ["catalogue", "import", "--from", "oci", "-f", &oci, "--name", "oci", "--effective", "2026-09", "--out", &out];
@@ -116,7 +116,7 @@ async fn price_lists_are_imported_and_schemas_printed() {
 #[tokio::test]
 async fn the_examples_are_valid_and_make_bills() {
     let check = async |folder: &str, usage: &str, cycle: &str| {
-        let folder = format!("{}/../examples/{folder}", env!("CARGO_MANIFEST_DIR"));
+        let folder = format!("{}/../../examples/{folder}", env!("CARGO_MANIFEST_DIR"));
         let usage = format!("{folder}/{usage}");
         assert_eq!(reckoner(&["validate", "-f", &folder]).await, Exit::Ok, "{folder}");
         let simulate = ["simulate", "-f", &folder, "--usage", &usage, "--cycle", cycle];
@@ -128,7 +128,7 @@ async fn the_examples_are_valid_and_make_bills() {
 
 #[test]
 fn every_contract_of_the_examples_comes_to_its_readme() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/contracts");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/contracts");
     let readme = std::fs::read_to_string(folder.join("README.md")).unwrap();
     let records: Vec<UsageRecord> =
         UsageReader::open(&folder.join("usage.jsonl")).unwrap().map(|row| row.unwrap().record.unwrap()).collect();

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use jsonschema::Validator;
-use reckoner_client::files::finding::Source;
-use reckoner_client::files::schema::{Kind, schema};
-use reckoner_client::files::tree::{Kind as Form, Node, parse};
+use reckoner_files::schema::{Kind, schema};
+use reckoner_files::tree::{Kind as Form, Node, parse};
+use reckoner_sdk::source::finding::Source;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::shared::document::{SharedContractDocument, TaxRatesDocument};
@@ -67,7 +67,7 @@ fn validator(kind: &str) -> Validator {
 #[test]
 fn every_example_is_valid_under_the_schema_of_its_kind() {
     let mut found = Vec::new();
-    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples"), &mut found);
+    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples"), &mut found);
     let mut checked = 0;
     for path in found {
         let name = path.display().to_string();
@@ -137,7 +137,7 @@ fn the_files_are_the_schemas_of_the_types() {
         ("shared-contract", schema_of::<SharedContractDocument>()),
         ("tax-rates", schema_of::<TaxRatesDocument>()),
     ] {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schemas/{name}.json"));
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../schemas/{name}.json"));
         if std::env::var("RECKONER_DOCS").is_ok_and(|wish| wish == "write") {
             std::fs::write(&path, format!("{schema:#}\n")).unwrap();
         }

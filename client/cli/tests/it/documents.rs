@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use reckoner_client::files::documents::{Document, check, read_source};
-use reckoner_client::files::finding::Source;
+use reckoner_files::documents::{Document, check, read_source};
+use reckoner_sdk::source::finding::Source;
 
 fn read(text: String) -> Vec<Document> {
     let (placed, findings) = read_source(&Arc::new(Source { name: "d.yaml".to_owned(), text }));
@@ -61,7 +61,7 @@ clauses:
 #[test]
 fn numbers_mean_the_same_without_quotes() {
     let mut found = Vec::new();
-    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples"), &mut found);
+    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples"), &mut found);
     let texts = found.iter().map(|path| std::fs::read_to_string(path).unwrap()).chain([MORE.to_owned()]);
     let mut numbers = 0;
     for document in texts.flat_map(read) {

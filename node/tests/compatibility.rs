@@ -21,3 +21,8 @@ fn programs_of_release_db8d293_work_and_its_data_is_left_alone() {
 fn probes_reflection_and_the_demo_answer() {
     run("test_deployment");
 }
+
+#[test]
+fn the_names_in_the_last_releases_docs_are_offered() {
+    run("test_interfaces");
+}

@@ -1,273 +1,173 @@
-"""Checks that this checkout still offers every interface of every release.
+"""Checks that this checkout still offers the names that the last release's user docs show.
 
-    python3 tests/compatibility/interfaces.py --binary target/debug/reckoner
+    python3 tests/compatibility/interfaces.py check --binary target/debug/reckoner
+    python3 tests/compatibility/interfaces.py record --source CHECKOUT --binary RELEASED_BINARY --release COMMIT
 
-An interface is a set of facts, one a line, such as `command bills show` or `proto Bill.number = 1: string`. A fact of
-a release that is missing now fails the check. New facts pass, except a new requirement (`OWNER requires NAME`) on
-something that the release already had, and a new member of a closed Rust type (see `closed_types.py`).
-Needs `pip install grpcio-tools urllib3`.
+tests/releases/COMMIT/interfaces.txt lists the names, each after its kind. To remove one, add a list item under
+`### Removed` in the unreleased entry of CHANGELOG.md. The item's first sentence has the name in backticks, and the
+rest gives the upgrade step. Two shorter forms also count, if the product offers nothing of that form any more:
+
+- The start of a name, such as the command `bills close` or the crate `reckoner-client`, covers all that belongs to it.
+- The end of a name, such as the flag `--root` or the field `scope.region`, covers it wherever it occurred.
 """
 
 import argparse
-import dataclasses
-import importlib
-import inspect
-import json
-import lzma
 import re
-import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-import closed_types
-import rust_api
-import scenario
-from harness import RELEASES, ROOT, Installation
+from harness import RELEASES, ROOT
+from offered_names import Name, accepts, offered_names, rust_imports
 
-FILE_NAME = "interfaces.txt.xz"
-REQUIRES = " requires "
+FILE_NAME = "interfaces.txt"
+NOT_USER_DOCS = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "bench/", "docs/inside/", "raft/", "tests/")
 
-# Facts of a release that the check skips, by their beginning.
-EXEMPT = {
-    "905223a6": (
-        # Its OpenAPI file gives the event feed's schema for these bodies. The node has always required CloudEvents.
-        "http POST /v1/events body application/cloudevents+json ",
-        "http POST /v1/events body application/cloudevents-batch+json ",
-        # This internal type gained a field on the heap in 0.2.0.
-        "rust reckoner_shard::machine::command::PlainBill implements Copy",
-    ),
+# The guide and the examples of each client. A client's names count only if they appear there, or in a code block of
+# its language on another page.
+CLIENT_DOCS = {
+    "python": ("py|python", ["client/python/README.md", "examples/ai-api/app.py"]),
+    "typescript": ("ts|js", ["client/typescript/README.md"]),
+    "rust": ("rust", ["client/README.md", "examples/rust-producer/src/main.rs"]),
 }
 
 
-def collect(source: Path, binary: Path, rustdoc: Path | None) -> set[str]:
-    """All facts of a checkout and its binary. `rustdoc` has the crates' JSON documentation; it is built if absent."""
-    with tempfile.TemporaryDirectory() as folder, Installation(binary, Path(folder)) as installation:
-        facts = set(command_line(installation, [], declared_aliases(source)))
-        for kind in ["Catalogue", "Hierarchy", "Contract", "Plan"]:
-            schema = installation.json(f"schema {kind}")
-            facts |= set(schema_facts(f"document {kind}", schema, schema, is_input=True))
-        facts |= set(outputs(installation))
-    facts |= {*openapi(source), *protos(source), *python_package(source), *metrics(source)}
-    api = rust_api.Api(rustdoc or rust_api.build(source), rust_api.libraries(source))
-    return facts | {*rust_api.facts(api), *closed_types.facts(api)}
+def code_of(page: str) -> list[str]:
+    """The code blocks and code spans of a Markdown page."""
+    parts = page.split("```")
+    spans = [" ".join(span.split()) for prose in parts[::2] for span in re.findall(r"`([^`]+)`", prose)]
+    return parts[1::2] + spans
 
 
-def breaks(released: set[str], current: set[str]) -> list[str]:
-    missing = (fact for fact in released - current if REQUIRES not in fact and closed_types.CLOSED not in fact)
-    removed = [f"removed or changed: {fact}" for fact in missing]
-    added = [fact for fact in current - released if REQUIRES in fact and fact.split(REQUIRES)[0] in released]
-    return sorted(removed + [f"newly required: {fact}" for fact in added] + [*closed_types.breaks(released, current)])
+def user_code(source: Path) -> list[str]:
+    pages = [*source.glob("*.md"), *source.glob("docs/**/*.md"), *source.glob("examples/**/README.md")]
+    pages += [*source.glob("client/README.md"), *source.glob("client/*/README.md")]
+    pages = [page for page in pages if not str(page.relative_to(source)).startswith(NOT_USER_DOCS)]
+    return [code for page in pages for code in code_of(page.read_text())]
 
 
-def declared_aliases(source: Path) -> set[str]:
-    """Hidden aliases of commands. Help omits them, so each is tried under every command that has subcommands."""
-    text = "".join(path.read_text() for path in source.glob("client/**/cli/**/*.rs"))
-    return {name for names in re.findall(r"\balias(?:es)? = (.*)\)", text) for name in re.findall(r'"(.+?)"', names)}
+def client_code(source: Path, kind: str, all_code: list[str]) -> str:
+    languages, paths = CLIENT_DOCS[kind]
+    code = [block for block in all_code if re.match(rf"({languages})[,\n]", block)]
+    for path in paths:
+        text = (source / path).read_text()
+        code += code_of(text) if path.endswith(".md") else [text]
+    return "\n".join(code)
 
 
-def command_line(installation: Installation, words: list[str], aliases: set[str]) -> Iterator[str]:
-    line = " ".join(words)
-    owner, text = f"command {line}".strip(), installation.run(f"{line} -h")
-    yield owner
-    yield from flags(owner, text)
-    listed = re.search(r"^Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
-    if listed:
-        names = set(re.findall(r"^  (\S+)", listed[1], re.MULTILINE)) - {"help"}
-        for name in names:
-            yield from command_line(installation, [*words, name], aliases)
-        yield from (
-            f"{owner} {name}" for name in aliases - names if installation.attempt(f"{line} {name} -h").returncode == 0
+def hidden_command_names(binary: Path, code: list[str], offered: set[Name]) -> Iterator[Name]:
+    """Commands and flags that the docs show and the binary accepts, although its help omits them."""
+    commands = {name for kind, name in offered if kind == "command"}
+    groups = {name.rpartition(" ")[0] for name in commands}
+    flags = {word for kind, name in offered if kind == "flag" for word in name.split()}
+    candidates = set()
+    for span in code:
+        if match := re.fullmatch(r"([a-z -]*?) ?(--[a-z-]+)", span):
+            command, flag = match.groups()
+            owners = commands & {command} if command or flag in flags else commands - groups
+            candidates |= {("flag", f"{owner} {flag}") for owner in owners if ("flag", flag) not in offered}
+        elif re.fullmatch(r"[a-z]+( [a-z-]+)+", span) and span.rpartition(" ")[0] in groups:
+            candidates.add(("command", span))
+    return (candidate for candidate in candidates - offered if accepts(binary, candidate[1]))
+
+
+def documented_names(source: Path, binary: Path) -> set[Name]:
+    """The names that a release both offers and shows in its user docs."""
+    offered, code = offered_names(source, binary), user_code(source)
+    texts = {kind: client_code(source, kind, code) for kind in CLIENT_DOCS} | {"": "\n".join(code)}
+    words = {kind: set(re.findall(r"\w+", text)) for kind, text in texts.items()}
+    rust_spans = re.findall(r"^[\w:-]+$", texts["rust"], re.MULTILINE)
+    rust_paths = {path for path in rust_imports(texts["rust"], "use") if path.startswith("reckoner_")}
+    unresolved = rust_paths - {name for _, name in offered}
+    assert not unresolved, f"offered_names.py does not find {unresolved}, which the examples import"
+    rust_paths |= {path for span in rust_spans for path in (span.replace("-", "_"), f"reckoner_sdk::{span}")}
+    rust_members = {*rust_spans, *re.findall(r"(?<=[.:])\w+|\w+(?=: |,\n)", texts["rust"])}
+
+    def is_shown(kind: str, name: str) -> bool:
+        parts, shown = re.findall(r"\w+", re.sub(r"\{\w+\}", "", name)), words.get(kind, words[""])
+        if kind == "rust":
+            return name in rust_paths or (name[0].isupper() and parts[0] in shown and parts[1] in rust_members)
+        if kind == "grpc":
+            # The docs list the services, and refer to the proto files for their calls.
+            return parts[0] in words["rust"] or name in code or parts[-1] in code
+        if kind == "route":
+            return shown.issuperset(parts)
+        # The docs often omit the class, schema or parent field that a name belongs to.
+        return shown.issuperset(parts[-2:] if name.endswith(")") else parts[-1:])
+
+    return {name for name in offered if is_shown(*name)} | {*hidden_command_names(binary, code, offered)}
+
+
+def announced_removals(changelog: str) -> set[str]:
+    """The code spans in the first sentence of each list item under `### Removed` in the unreleased entry."""
+    entry = re.search(r"^## [^\n]*\(unreleased\)$(.*?)(?=^## |\Z)", changelog, re.MULTILINE | re.DOTALL)
+    section = entry and re.search(r"^### Removed$(.*?)(?=^### |\Z)", entry[1], re.MULTILINE | re.DOTALL)
+    items = re.findall(r"^ *- (.*(?:\n +(?![ -]).*)*)", section[1] if section else "", re.MULTILINE)
+    sentences = (re.findall(r"^(?:`[^`]*`|(?![.:;]\s)[^`])*", item)[0] for item in items)
+    spans = {span.removeprefix("reckoner ") for sentence in sentences for span in code_of(sentence)}
+    return {span.replace("-", "_") if span.startswith("reckoner-") else span for span in spans}
+
+
+def covers(span: str, name: str) -> bool:
+    """Whether `span` is the name, a start of it, or an end of it that is more than a word."""
+    is_start = name.startswith(span) and name[len(span) :][:1] in ("", *" .:/?([=")
+    is_end = name.endswith((f" {span}", f".{span}")) and (span.startswith("--") or "." in span)
+    return is_start or is_end
+
+
+def unannounced_removals(released: set[Name], offered: set[Name], changelog: str) -> list[Name]:
+    def comparable(name: Name) -> Name:
+        """A caller never sees the name of a path parameter."""
+        return name[0], re.sub(r"\{\w+\}", "{}", name[1])
+
+    remaining, spans = set(map(comparable, offered)), announced_removals(changelog)
+
+    def is_announced(kind: str, name: str) -> bool:
+        kinds = ("command", "flag") if kind == "flag" else (kind,)
+        return name in spans or any(
+            not any(other_kind in kinds and covers(span, other) for other_kind, other in offered)
+            for span in spans
+            if covers(span, name)
         )
 
-
-def flags(owner: str, text: str) -> Iterator[str]:
-    for short, long, value, rest in re.findall(r"^ +(?:(-\w), )?(--[\w-]+)( <\S+)?(.*)$", text, re.MULTILINE):
-        others = re.findall(r"--[\w-]+", "".join(re.findall(r"\[alias(?:es)?: (.*?)\]", rest)))
-        yield from (f"{owner} {name}{' VALUE' if value else ''}" for name in [short, long, *others] if name)
-        yield from (f"{owner} {long} from ${name}" for name in re.findall(r"\[env: (\w+)", rest))
-        for values in re.findall(r"\[possible values: (.*?)\]", rest):
-            yield from (f"{owner} {long}={one}" for one in values.split(", "))
-    for at, rest in enumerate(re.findall(r"^  [<\[][A-Z](.*)$", text, re.MULTILINE)):
-        yield f"{owner} argument {at + 1}"
-        for values in re.findall(r"\[possible values: (.*?)\]", rest):
-            yield from (f"{owner} argument {at + 1}={one}" for one in values.split(", "))
-    # In the usage line, optional parts stand in square brackets and alternatives have a bar.
-    usage = re.sub(r"(--[\w-]+) <.*?>", r"\1", re.findall(r"^Usage: (.*)$", text, re.MULTILINE)[0])
-    usage = re.sub(r"\[.*?\]|<\S*\|\S*>", "", usage)
-    yield from (f"{owner}{REQUIRES}{flag}" for flag in re.findall(r"--[\w-]+", usage))
-    positional = re.findall(r"<(?!COMMAND>).*?>", usage)
-    yield from (f"{owner}{REQUIRES}argument {at + 1}" for at in range(len(positional)))
+    return sorted(name for name in released if comparable(name) not in remaining and not is_announced(*name))
 
 
-def outputs(installation: Installation) -> Iterator[str]:
-    """The keys that commands print as JSON, and the settings."""
-    story = scenario.Scenario(installation)
-    story.play()
-    installation.set_clock(scenario.END)
-    story.node = installation.serve("data", story.address)
-    commands = [query for query in scenario.queries() if not query.startswith("GET ")]
-    story.outputs += [(query, installation.json(query)) for query in commands]
-    yield from (f"setting {setting['name']}" for setting in installation.json("config show"))
-    story.tour()
-    for line, output in story.outputs:
-        words = re.findall(r"[a-z][a-z-]*", line.split(" -")[0])
-        command = " ".join(words[: 3 if words[0] == "cluster" else 2])
-        yield from json_keys(f"json {command}: ", output)
+def released_names() -> set[Name]:
+    [path] = RELEASES.glob(f"*/{FILE_NAME}")
+    return {(kind, name) for kind, _, name in (line.partition(" ") for line in path.read_text().splitlines())}
 
 
-def json_keys(path: str, value: Any) -> Iterator[str]:
-    if isinstance(value, dict):
-        for key, item in value.items():
-            yield from json_keys(f"{path}.{key}", item)
-    elif isinstance(value, list):
-        for item in value:
-            yield from json_keys(f"{path}[]", item)
-    yield path if value is None else f"{path}: {type(value).__name__}"
-    yield path
+def check(source: Path, binary: Path, released: set[Name]) -> list[str]:
+    """Describes each released name that is gone without an entry in the changelog."""
+    offered = offered_names(source, binary)
+    offered |= {name for name in released - offered if name[0] in ("command", "flag") and accepts(binary, name[1])}
+    removals = unannounced_removals(released, offered, (source / "CHANGELOG.md").read_text())
+    return [f"{kind} `{name}` is gone, and CHANGELOG.md does not list it under Removed" for kind, name in removals]
 
 
-def schema_facts(path: str, schema: Any, root: Any, is_input: bool, seen: tuple[str, ...] = ()) -> Iterator[str]:
-    """The fields, types and choices of a JSON Schema by path, so that definitions may be renamed."""
-    if not isinstance(schema, dict):
-        return
-    yield path
-
-    def inner(suffix: str, part: Any, refs: tuple[str, ...] = seen) -> Iterator[str]:
-        return schema_facts(path + suffix, part, root, is_input, refs)
-
-    if (ref := schema.get("$ref")) and ref not in seen:
-        yield from inner("", resolve(schema, root), (*seen, ref))
-    types = schema.get("type", [])
-    yield from (f"{path}: {name}" for name in ([types] if isinstance(types, str) else types))
-    yield from (f"{path} = {json.dumps(value)}" for value in schema.get("enum", []))
-    if "const" in schema:
-        yield f"{path} = {json.dumps(schema['const'])}"
-    for choice in schema.get("oneOf", []) + schema.get("anyOf", []) + schema.get("allOf", []):
-        tags = [field["const"] for field in choice.get("properties", {}).values() if "const" in field]
-        yield from inner(f"<{tags[0]}>" if tags else "", choice)
-    for name, field in schema.get("properties", {}).items():
-        yield from inner(f".{name}", field)
-    yield from inner("[]", schema.get("items"))
-    yield from inner(".*", schema.get("additionalProperties"))
-    for name in schema.get("required", []):
-        yield f"{path}{REQUIRES}{name}" if is_input else f"{path}.{name} is always present"
-
-
-def resolve(part: Any, root: Any) -> Any:
-    if "$ref" not in part:
-        return part
-    for key in part["$ref"].split("/")[1:]:
-        root = root[key]
-    return root
-
-
-def openapi(source: Path) -> Iterator[str]:
-    root = json.loads((source / "client/openapi.json").read_text())
-    for path, methods in root["paths"].items():
-        for method, operation in methods.items():
-            owner = f"http {method.upper()} {path}"
-            yield from [owner, f"{owner} is {operation.get('operationId')}"]
-            yield from (f"{owner} for role {role}" for role in operation.get("x-roles", []))
-            for parameter in (resolve(own, root) for own in operation.get("parameters", [])):
-                name = f"{parameter['in']} {parameter['name']}"
-                yield from schema_facts(f"{owner} {name}", parameter.get("schema"), root, is_input=True)
-                if parameter.get("required"):
-                    yield f"{owner}{REQUIRES}{name}"
-            for name, body in [("body", operation.get("requestBody", {})), *operation["responses"].items()]:
-                for media_type, content in resolve(body, root).get("content", {}).items():
-                    yield from schema_facts(
-                        f"{owner} {name} {media_type} ", content.get("schema", {}), root, name == "body"
-                    )
-
-
-def metrics(source: Path) -> Iterator[str]:
-    """Some metrics appear only when something happens, so they are read from the page that lists them all."""
-    page = (source / "docs/operate/metrics.md").read_text()
-    yield from (f"metric {name}" for name in re.findall(r"`(reckoner_\w+)", page))
-
-
-def protos(source: Path) -> Iterator[str]:
-    descriptors = importlib.import_module("google.protobuf.descriptor_pb2")
-    with tempfile.NamedTemporaryFile() as output:
-        folder = source / "client/proto"
-        compiler = [sys.executable, "-m", "grpc_tools.protoc", f"-I{folder}", f"--descriptor_set_out={output.name}"]
-        subprocess.run([*compiler, *folder.glob("*.proto")], check=True)
-        files = descriptors.FileDescriptorSet.FromString(output.read()).file
-
-    def definitions(scope: str, messages: Any, enums: Any) -> Iterator[str]:
-        for enum in enums:
-            yield from (f"proto {scope}.{enum.name}.{value.name} = {value.number}" for value in enum.value)
-        for message in messages:
-            name = f"{scope}.{message.name}"
-            yield f"proto {name}"
-            for field in message.field:
-                kind = f"{field.Label.Name(field.label)} {field.type_name or field.Type.Name(field.type)}"
-                oneof = f" in {message.oneof_decl[field.oneof_index].name}" if field.HasField("oneof_index") else ""
-                yield f"proto {name}.{field.name} = {field.number}: {kind}{oneof}"
-            yield from definitions(name, message.nested_type, message.enum_type)
-
-    for file in files:
-        yield f"proto file {file.name}"
-        yield from definitions(file.package, file.message_type, file.enum_type)
-        for service in file.service:
-            for call in service.method:
-                request = "stream " * call.client_streaming + call.input_type
-                reply = "stream " * call.server_streaming + call.output_type
-                yield f"proto /{file.package}.{service.name}/{call.name}({request}) -> {reply}"
-
-
-def python_package(source: Path) -> Iterator[str]:
-    sys.dont_write_bytecode = True
-    sys.path.insert(0, str(source / "client/python/src"))
-    package, generated = importlib.import_module("reckoner"), importlib.import_module("reckoner._api")
-    # Callers receive the generated classes, although their module is private.
-    classes = {
-        name: item for name, item in vars(generated).items() if getattr(item, "__module__", "") == generated.__name__
-    }
-    for name, item in (classes | {name: getattr(package, name) for name in package.__all__}).items():
-        yield f"python {name}"
-        if inspect.isclass(item):
-            yield from (f"python {name} is a {base.__name__}" for base in item.__mro__)
-        if dataclasses.is_dataclass(item):
-            yield from (f"python {name}.{field.name}: {field.type}" for field in dataclasses.fields(item))
-        for member, value in inspect.getmembers(item):
-            is_constructor = member == "__init__" and not dataclasses.is_dataclass(item)
-            if inspect.isfunction(value) and (is_constructor or not member.startswith("_")):
-                yield from parameters(f"python {name}.{member}", value)
-            elif isinstance(value, property) and not member.startswith("_"):
-                yield f"python {name}.{member}"
-
-
-def parameters(owner: str, function: Any) -> Iterator[str]:
-    yield from [owner, f"{owner} is {'async' if inspect.iscoroutinefunction(function) else 'sync'}"]
-    for at, parameter in enumerate(inspect.signature(function).parameters.values()):
-        yield f"{owner}({parameter.name})"
-        if parameter.kind == parameter.POSITIONAL_OR_KEYWORD:
-            yield f"{owner}({parameter.name}) at {at}"
-        if parameter.default is parameter.empty and parameter.kind not in (
-            parameter.VAR_POSITIONAL,
-            parameter.VAR_KEYWORD,
-        ):
-            yield f"{owner}{REQUIRES}{parameter.name}"
+def record(source: Path, binary: Path, release: str) -> None:
+    """Writes the list of a release, in place of the list of the release before it."""
+    lines = sorted(f"{kind} {name}\n" for kind, name in documented_names(source, binary))
+    for earlier in RELEASES.glob(f"*/{FILE_NAME}"):
+        earlier.unlink()
+    (RELEASES / release).mkdir(exist_ok=True)
+    (RELEASES / release / FILE_NAME).write_text("".join(lines))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", type=Path, required=True, help="the binary built from this checkout")
-    parser.add_argument("--rustdoc", type=Path, help="a folder with rustdoc's JSON of the crates; built if absent")
+    parser.add_argument("mode", choices=["check", "record"])
+    parser.add_argument("--source", type=Path, default=ROOT, help="a checkout; this one by default")
+    parser.add_argument("--binary", type=Path, required=True, help="the binary built from it")
+    parser.add_argument("--release", help="the folder in tests/releases to record in")
     arguments = parser.parse_args()
-    current, failed = collect(ROOT, arguments.binary, arguments.rustdoc), False
-    recorded = sorted(RELEASES.glob(f"*/{FILE_NAME}"))
-    for path in recorded:
-        released = set(lzma.decompress(path.read_bytes()).decode().splitlines())
-        released = {fact for fact in released if not fact.startswith(EXEMPT.get(path.parent.name, ()))}
-        found = breaks(released, current)
-        print(f"release {path.parent.name}: {len(released)} facts, {len(found)} broken", *found[:200], sep="\n  ")
-        failed |= bool(found)
-    return int(failed or not recorded)
+    if arguments.mode == "record":
+        record(arguments.source, arguments.binary, arguments.release or parser.error("record needs --release"))
+        return 0
+    problems = check(arguments.source, arguments.binary, released_names())
+    print("\n".join(problems) or "every documented name is offered, or its removal is announced")
+    return 1 if problems else 0
 
 
 if __name__ == "__main__":

@@ -23,6 +23,11 @@ fn probes_reflection_and_the_demo_answer() {
 }
 
 #[test]
+fn missing_tools_skip_or_fail_python_tests() {
+    unittest::run("support", "test_tools");
+}
+
+#[test]
 fn the_names_in_the_last_releases_docs_are_offered() {
     run("test_interfaces");
 }

@@ -2,7 +2,9 @@
 //!
 //! Each test starts its own cluster, so the tests can run side by side.
 
-use std::io::Write as _;
+#[path = "../../tests/support/skip.rs"]
+mod skip;
+
 use std::process::Command;
 
 /// The check that sends generated requests to the operations of the OpenAPI description.
@@ -26,11 +28,7 @@ fn run(flags: &[&str], checks: &[&str]) {
     }
     let output = command.output().expect("python3 is installed");
     let report = String::from_utf8_lossy(&output.stdout);
-
-    // The test harness hides the output of the print macros when a test passes.
-    for line in report.lines().filter(|line| line.starts_with("SKIPPED ")) {
-        std::io::stderr().write_all(format!("{line}\n").as_bytes()).expect("stderr is writable");
-    }
+    skip::relay(&report);
     assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
     print!("{report}");
 }

@@ -7,6 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import tools
 from harness import ROOT, Installation, free_address, wait_until
 
 BINARY = Path(os.environ.get("RECKONER_BINARY", ROOT / "target/debug/reckoner"))
@@ -19,7 +20,13 @@ def curl(*arguments, body=None):
 
 def render(*values):
     """The chart's manifests with these values, on one line."""
-    command = ["helm", "template", "billing", ROOT / "node/deploy/helm", *(f"--set={value}" for value in values)]
+    command = [
+        tools.program("helm"),
+        "template",
+        "billing",
+        ROOT / "node/deploy/helm",
+        *(f"--set={value}" for value in values),
+    ]
     return " ".join(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.split())
 
 

@@ -3,9 +3,11 @@
 import sys
 from typing import Any
 
-from aiohttp import web  # type: ignore[import-not-found, unused-ignore]
-from localstripe import resources, server  # type: ignore[import-untyped, import-not-found, unused-ignore]
+import tools
 
+web: Any = tools.module("aiohttp.web")
+resources: Any = tools.module("localstripe.resources")
+server: Any = tools.module("localstripe.server")
 unflatten = server.unflatten_data
 
 

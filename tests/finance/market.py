@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 import unittest
@@ -10,6 +9,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+import tools
 from harness import wait_until
 from shop import Shop
 
@@ -113,7 +113,6 @@ class MarketTest(unittest.TestCase):
     def check_journal(self) -> None:
         """Runs as a subtest, so that the rest of the test still runs without hledger."""
         with self.subTest("hledger"):
-            if not shutil.which("hledger"):
-                self.skipTest("hledger is not installed")
+            hledger = tools.program("hledger")
             journal = self.shop.run("journal export --from 2026-01-01 --until 2100-01-01 --as hledger")
-            subprocess.run(["hledger", "check", "-f", self.shop.write("books.journal", journal)], check=True)
+            subprocess.run([hledger, "check", "-f", self.shop.write("books.journal", journal)], check=True)

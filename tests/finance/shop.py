@@ -1,13 +1,11 @@
 """A seller with one node, for the tests of payments and email. A call costs 0.10 EUR, and bills are due at once."""
 
-import importlib
 import os
 import tempfile
 import unittest
 from collections import defaultdict
 from decimal import Decimal
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 
 from harness import Installation, wait_until
@@ -22,14 +20,6 @@ meters: [{ id: calls, service: api, usage_type: calls }]
 skus: [{ id: calls, match: { service: api }, unit: calls, rate: "0.10" }]
 terms: [{ name: standard, retry: [3d, 15d], steps: [{ id: reminded, after: 4d }, { id: suspended, after: 30d }] }]
 """
-
-
-def optional_module(name: str) -> ModuleType:
-    """Skips the test if the module is missing. `.ci/run` installs them all."""
-    try:
-        return importlib.import_module(name)
-    except ModuleNotFoundError:
-        raise unittest.SkipTest(f"the Python module {name} is not installed") from None
 
 
 class Shop(Installation):

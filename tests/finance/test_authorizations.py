@@ -5,12 +5,12 @@ On the plan `pro`, 100 images a month are free, the next 100 cost 0.09 and furth
 
 import asyncio
 import itertools
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from harness import ROOT, free_address, wait_until
-from shop import ShopTest, optional_module
+import tools
+from harness import free_address, wait_until
+from shop import ShopTest
 
 CATALOGUE = """\
 kind: Catalogue
@@ -352,9 +352,7 @@ class AuthorizationTest(ShopTest):
         wait_until("the alert is raised", lambda: "4.50 USD" in self.shop.run("signals list --customer acme -o json"))
 
     def test_the_python_client_holds_works_and_settles(self):
-        optional_module("urllib3")
-        sys.path.insert(0, str(ROOT / "client/python/src"))
-        reckoner = optional_module("reckoner")
+        reckoner = tools.module("reckoner")
         url, time = f"http://{self.shop.address}", datetime.fromisoformat(self.now)
 
         async def generate():

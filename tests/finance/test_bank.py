@@ -3,7 +3,8 @@
 import re
 from pathlib import Path
 
-from shop import ShopTest, optional_module
+import tools
+from shop import ShopTest
 from statements import ACCOUNT, statement, transfer
 
 MANDATE = "--customer acme --holder Acme --mandate M-1 --signed 2026-09-01"
@@ -23,7 +24,7 @@ class BankTest(ShopTest):
     def debits(self, name, creditor=""):
         self.shop.run(f"bank file {name} --out {name}.xml {creditor}")
         path = self.shop.folder / f"{name}.xml"
-        sepaxml, xmlschema = optional_module("sepaxml"), optional_module("xmlschema")
+        sepaxml, xmlschema = tools.module("sepaxml"), tools.module("xmlschema")
         xmlschema.validate(str(path), str(Path(sepaxml.__path__[0]) / "schemas/pain.008.001.08.xsd"))
         return path.read_text()
 

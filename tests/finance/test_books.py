@@ -12,6 +12,7 @@ from collections import defaultdict
 from decimal import Decimal
 from pathlib import Path
 
+import tools
 from clock_node import ClockTest
 from harness import Installation
 from statements import statement, transfer
@@ -234,7 +235,7 @@ class TestYearEnd(BooksTest):
             self.assertEqual(balances, expected | {"0990": "-900.00", "1776": "-228.00"})
         self.node.run("books journal 2026..2027 --as hledger --out books.journal")
         command = [
-            "hledger",
+            tools.program("hledger"),
             "-f",
             self.node.folder / "books.journal",
             "balance",
@@ -248,7 +249,9 @@ class TestYearEnd(BooksTest):
         self.node.run("books invoices 2026-Q4 --out invoices")
         self.assertEqual(sorted(os.listdir(self.node.folder / "invoices")), ["RE-0001.pdf", "RE-0002.pdf"])
         self.node.run("books statement 2026 --customer anna --out anna.pdf")
-        text = subprocess.check_output(["pdftotext", "-layout", self.node.folder / "anna.pdf", "-"], text=True)
+        text = subprocess.check_output(
+            [tools.program("pdftotext"), "-layout", self.node.folder / "anna.pdf", "-"], text=True
+        )
         for part in ["Example GmbH", "Anna", "RE-0001", "2026-12-30", "428.00"]:
             self.assertIn(part, text)
 

@@ -1,9 +1,9 @@
 """Costs by day and by dimension, checked against arithmetic and against the bills."""
 
-import sys
 from decimal import Decimal
 
-from harness import ROOT, wait_until
+import tools
+from harness import wait_until
 from price_list import plan
 from token_shop import ACME, MILLION, TokenShopTest, catalogue, contract
 
@@ -146,10 +146,7 @@ class Costs(TokenShopTest):
         table = shop.request(f"GET {ACME}/costs?cycle=2026-09&{query}&format=csv").splitlines()
         self.assertEqual(table, ["day,attributes.model,subtotal,discount,cost", "2026-09-03,large,3.00,0.00,3.00"])
 
-        sys.path.insert(0, str(ROOT / "client/python/src"))
-        from reckoner import Reckoner
-
-        with Reckoner(f"http://{shop.address}", token=shop.token) as client:
+        with tools.module("reckoner").Reckoner(f"http://{shop.address}", token=shop.token) as client:
             [row] = client.customer("acme").costs("2026-09", window="day", group_by="attribute:model").rows
         self.assertEqual((row.day, row.attributes[0].value, row.cost), ("2026-09-03", "large", Decimal(3)))
 

@@ -3,13 +3,13 @@
 import csv
 import json
 import os
-import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
 
+import tools
 from harness import wait_until
 from price_list import Document, customer
 from shop import Shop
@@ -148,14 +148,13 @@ class DrillDown(unittest.TestCase):
             self.assertEqual(self.shop.call(f"GET {LUMEN}/records", secret)[0], status)
 
     def test_duckdb_reads_the_files_as_they_lie(self):
-        if not shutil.which("duckdb"):
-            self.skipTest("duckdb is not installed")
+        duckdb = tools.program("duckdb")
         self.open()
         self.use_september()
         self.assertEqual(self.ids(""), "a b c")
         query = """select properties->>'user', sum(counted)::int, max(properties->>'$.request.build'), min(cycle),
             epoch(min(start))::bigint from 'archive/*/*.parquet' group by 1 order by 1"""
-        command = ["duckdb", "-csv", "-noheader", "-c", query]
+        command = [duckdb, "-csv", "-noheader", "-c", query]
         text = subprocess.run(command, cwd=self.shop.folder, capture_output=True, text=True, check=True).stdout
         self.assertEqual(text.split(), ["ann,1100,40,2026-09,1788566400", "bob,900,41,2026-09,1788998400"])
 

@@ -1,6 +1,5 @@
 """Takes a user of examples/ai-api through 14 months, as a test in the application's own repository would."""
 
-import importlib
 import os
 import sys
 import threading
@@ -8,9 +7,8 @@ from decimal import Decimal
 from unittest.mock import patch
 from wsgiref.simple_server import WSGIRequestHandler, make_server
 
+import tools
 from clock_node import EXAMPLE, ClockTest, choose_card
-from harness import ROOT
-from shop import optional_module
 
 
 class QuietHandler(WSGIRequestHandler):
@@ -20,12 +18,13 @@ class QuietHandler(WSGIRequestHandler):
 
 class ExampleApp(ClockTest):
     def setUp(self):
-        optional_module("flask")
+        tools.module("flask"), tools.module("reckoner")
         super().setUp()
         settings = {"RECKONER_URL": f"http://{self.node.address}", "RECKONER_TOKEN": self.token}
         self.enterContext(patch.dict(os.environ, settings | {"RECKONER_TEST_CLOCK": "1", "APP_SECRET": "test"}))
-        self.enterContext(patch.object(sys, "path", [str(EXAMPLE), str(ROOT / "client/python/src"), *sys.path]))
-        app = importlib.import_module("app")
+        self.enterContext(patch.object(sys, "path", [str(EXAMPLE), *sys.path]))
+        import app
+
         self.billing, self.browser, self.key, self.notices = app.billing, app.app.test_client(), "", []
         self.addCleanup(self.billing.close)
         app.notify = lambda _, text: self.notices.append(f"{self.billing.now():%Y-%m-%d} {text}")

@@ -7,8 +7,9 @@ import re
 import shlex
 import warnings
 
+import tools
 from harness import free_address, wait_until
-from shop import CATALOGUE, ShopTest, optional_module
+from shop import CATALOGUE, ShopTest
 
 logging.getLogger("mail.log").setLevel(logging.ERROR)
 
@@ -58,8 +59,8 @@ class MailTest(ShopTest):
         super().setUp()
         warnings.filterwarnings("ignore", "Requiring AUTH")
         self.inbox, self.password, address = Inbox(), b"correct horse", free_address()
-        smtp = optional_module("aiosmtpd.smtp")
-        server = optional_module("aiosmtpd.controller").Controller(
+        smtp = tools.module("aiosmtpd.smtp")
+        server = tools.module("aiosmtpd.controller").Controller(
             self.inbox,
             "127.0.0.1",
             int(address.split(":")[1]),

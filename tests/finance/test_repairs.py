@@ -1,15 +1,15 @@
 """Other readers of the usage archive, retractions and backfills. Tokens cost 0.01 up to 1,000, and then 0.005."""
 
 import json
-import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
 
+import tools
 from harness import wait_until
 from price_list import Document, customer
-from shop import ShopTest, optional_module
+from shop import ShopTest
 
 METERS: dict[str, Document] = {
     "tokens": {"attributes": ["model"]},
@@ -107,9 +107,8 @@ class ArchiveTest(ShopTest):
 
 class Readers(ArchiveTest):
     def test_duckdb_and_pyarrow_read_each_counted_record_once(self):
-        parquet = optional_module("pyarrow.parquet")
-        if not shutil.which("duckdb"):
-            self.skipTest("duckdb is not installed")
+        parquet = tools.module("pyarrow.parquet")
+        duckdb = tools.program("duckdb")
         self.push(*SEPTEMBER)
         self.push(SEPTEMBER[1], record("rejected", -5), exit_code=1)
         self.assertEqual(len(self.rows("--cycle 2026-09")), 3)
@@ -122,7 +121,7 @@ class Readers(ArchiveTest):
         query = (
             "select count(*), sum(counted)::int, sum((properties->>'$.request.build')::int) from 'archive/*/*.parquet'"
         )
-        command = ["duckdb", "-csv", "-noheader", "-c", query]
+        command = [duckdb, "-csv", "-noheader", "-c", query]
         text = subprocess.run(command, cwd=self.shop.folder, capture_output=True, text=True, check=True).stdout
         self.assertEqual(text.split(), ["3,2000,81"])
 

@@ -4,8 +4,8 @@ from datetime import datetime, timezone
 from decimal import Decimal
 from unittest import mock
 
+import tools
 from market import BUYERS, SELLERS, MarketTest
-from shop import optional_module
 
 HOUR = datetime(2026, 10, 5, 12, tzinfo=timezone.utc)
 X509_V_FLAG_NO_CHECK_TIME = 0x200000
@@ -27,7 +27,7 @@ class SellerAccessTest(MarketTest):
         return {own["service"]: Decimal(own["quantity"]) for own in counters}
 
     def metering(self, token):
-        return optional_module("boto3").client(
+        return tools.module("boto3").client(
             "meteringmarketplace",
             endpoint_url=f"https://{self.shop.address}/v1/aws-marketplace",
             region_name="us-east-1",
@@ -35,12 +35,12 @@ class SellerAccessTest(MarketTest):
             aws_secret_access_key="-",
             aws_session_token=token,
             verify=self.shop.write("authority.pem", self.shop.run("authority")),
-            config=optional_module("botocore.config").Config(proxies={}),
+            config=tools.module("botocore.config").Config(proxies={}),
         )
 
     def ignore_certificate_dates(self):
         """The certificate is dated by the shop's clock, which boto3 does not share. Issuer and name are still checked."""
-        session = optional_module("botocore.httpsession")
+        session = tools.module("botocore.httpsession")
         create_context = session.create_urllib3_context
 
         def create_undated_context(*arguments, **options):
@@ -59,7 +59,7 @@ class SellerAccessTest(MarketTest):
         def statuses(records, product="db", token=self.tokens["db"]):
             try:
                 reply = self.metering(token).batch_meter_usage(ProductCode=product, UsageRecords=records)
-            except optional_module("botocore.exceptions").ClientError as error:
+            except tools.module("botocore.exceptions").ClientError as error:
                 return error.response["Error"]["Code"]
             self.assertEqual(reply["UnprocessedRecords"], [])
             return [result["Status"] for result in reply["Results"]]
@@ -87,7 +87,7 @@ class SellerAccessTest(MarketTest):
             records = [common | {"Dimension": "queries"} | record for record in records]
             try:
                 reply = self.metering(token).batch_meter_usage(UsageRecords=records)
-            except optional_module("botocore.exceptions").ClientError as error:
+            except tools.module("botocore.exceptions").ClientError as error:
                 return error.response["Error"]["Code"]
             return [result["Status"] for result in reply["Results"]]
 

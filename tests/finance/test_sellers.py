@@ -5,9 +5,9 @@ import re
 from decimal import Decimal
 from pathlib import Path
 
+import tools
 from harness import free_address, wait_until
 from market import BUYERS, COMMISSION_VAT, SELLERS, VAT, MarketTest
-from shop import optional_module
 from statements import ACCOUNT
 
 IBAN = "DE89370400440532013000"
@@ -55,7 +55,7 @@ class SalesTest(MarketTest):
         path = self.shop.folder / f"{name}.xml"
         if not path.exists():
             return []
-        sepaxml, xmlschema = optional_module("sepaxml"), optional_module("xmlschema")
+        sepaxml, xmlschema = tools.module("sepaxml"), tools.module("xmlschema")
         xmlschema.validate(str(path), str(Path(sepaxml.__path__[0]) / "schemas/pain.001.001.09.xsd"))
         return re.findall(r'<InstdAmt Ccy="EUR">([^<]+).*?<IBAN>(\w+)', path.read_text(), re.DOTALL)
 

@@ -9,10 +9,11 @@ from decimal import Decimal
 from urllib.parse import urlencode
 from urllib.request import Request, urlopen
 
+import tools
 from fake_stripe import FakeStripe
 from harness import free_address, wait_until
 from many_cards import charge_all
-from shop import CATALOGUE, Shop, ShopTest, optional_module
+from shop import CATALOGUE, Shop, ShopTest
 from stripe_parameters import StripeError
 
 
@@ -319,7 +320,7 @@ class LocalStripeTest(ShopTest):
         return method
 
     def test_charges_declines_and_refunds(self):
-        optional_module("localstripe")
+        tools.require_package("localstripe")
         address = free_address()
         self.url = f"http://{address}"
         command = [sys.executable, "-u", "local_stripe.py", address.split(":")[1]]

@@ -2,8 +2,8 @@
 
 import json
 import os
+import shutil
 import signal
-import tarfile
 import time
 import unittest
 from decimal import Decimal
@@ -16,8 +16,7 @@ OLD_BINARY = os.environ.get("RECKONER_DB8D293_BINARY", "")
 
 class Convert(ClusterTest):
     def unpack(self, name):
-        with tarfile.open(RELEASES / f"db8d293/{name}.tar.xz") as tar:
-            tar.extractall(self.folder, filter="data")
+        shutil.unpack_archive(RELEASES / f"db8d293/{name}.tar.xz", self.folder)
         return self.cluster("new")
 
     def check_shop(self, new, converted):
@@ -41,8 +40,7 @@ class Convert(ClusterTest):
         statuses = [own["status"] for own in new.json("bills list --customer acme")["bills"]]
         self.assertEqual(statuses, ["issued"] + ["shadow"] * 6)
 
-        with tarfile.open(RELEASES / "db8d293/meters.tar.xz") as tar:
-            tar.extractall(self.folder / "other", filter="data")
+        shutil.unpack_archive(RELEASES / "db8d293/meters.tar.xz", self.folder / "other")
         self.assert_rejected(new, "convert --from other/backup --originals originals", "converted from other data")
 
         path = self.folder / "originals/acme.json"

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -11,6 +10,7 @@ import unittest
 from pathlib import Path
 
 import test_backups
+import tools
 from harness import Installation, free_address, wait_until
 
 CATALOGUE = """\
@@ -27,8 +27,7 @@ A, B, C = ("a", 600, "ann"), ("b", 900, "bob"), ("c", 500, "ann")
 
 class ArchiveTest(unittest.TestCase):
     def setUp(self):
-        if not shutil.which("duckdb"):
-            self.skipTest("duckdb is not installed")
+        self.duckdb = tools.program("duckdb")
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         self.node = self.enterContext(Installation(Path(os.environ["RECKONER_BINARY"]), self.folder))
         self.node.environment = {key: value for key, value in self.node.environment.items() if "AWS_" not in key}
@@ -57,7 +56,9 @@ class ArchiveTest(unittest.TestCase):
 
     def select(self, columns, location, rest=""):
         query = f"select {columns} from '{self.folder / location}/*/*.parquet' {rest}"
-        done = subprocess.run(["duckdb", "-csv", "-noheader", "-c", query], capture_output=True, text=True, check=True)
+        done = subprocess.run(
+            [self.duckdb, "-csv", "-noheader", "-c", query], capture_output=True, text=True, check=True
+        )
         return done.stdout.split()
 
     def totals(self, location):
@@ -251,8 +252,6 @@ class ArchiveTest(unittest.TestCase):
         self.assertEqual(self.totals("new"), (8, 8 * 600))
 
     def test_rows_wait_while_the_bucket_is_unreachable(self):
-        if not shutil.which("minio"):
-            self.skipTest("minio is not installed")
         s3 = test_backups.S3Server(self.folder)
         self.addCleanup(s3.stop)
         keys = {"AWS_ACCESS_KEY_ID": test_backups.USER, "AWS_SECRET_ACCESS_KEY": test_backups.PASSWORD}

@@ -10,6 +10,7 @@ import unittest
 import urllib.request
 from pathlib import Path
 
+import tools
 from harness import Installation, free_address, wait_until
 
 CATALOGUE = """\
@@ -37,7 +38,7 @@ class S3Server:
     def start(self):
         settings = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD, "HOME": str(self.folder)}
         settings |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off"}
-        command = [shutil.which("minio"), "server", "--quiet", "--address", self.address, self.folder / "s3"]
+        command = [tools.program("minio"), "server", "--quiet", "--address", self.address, self.folder / "s3"]
         self.process = subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         wait_until("the S3 server is ready", self.is_ready)
 
@@ -64,8 +65,6 @@ class BackupTest(unittest.TestCase):
         self.node.environment |= {f"RECKONER_NODE_{name.upper()}": str(value) for name, value in settings.items()}
 
     def bucket(self):
-        if not shutil.which("minio"):
-            self.skipTest("minio is not installed")
         self.s3 = S3Server(self.folder)
         self.addCleanup(self.s3.stop)
         self.node.environment |= {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD}

@@ -14,6 +14,7 @@ import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+import tools
 from harness import ROOT, Installation, wait_until
 
 # A node does not take this for loopback, yet a call that missed the proxy would stay on this machine.
@@ -92,10 +93,10 @@ class OutgoingHttps(unittest.TestCase):
                 del self.node.environment[name]
 
     def certificate(self, name):
-        command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name}"
+        command = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name}"
         command += f" -addext subjectAltName=IP:{REMOTE},IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE"
         command += f" -keyout {name}.key -out {name}.pem"
-        subprocess.run(command.split(), cwd=self.folder, check=True, capture_output=True)
+        subprocess.run([tools.program("openssl"), *command.split()], cwd=self.folder, check=True, capture_output=True)
         return str(self.folder / f"{name}.pem")
 
     def listen(self, handler, tls=None):

@@ -11,7 +11,6 @@ import os
 import re
 import socketserver
 import ssl
-import sys
 import tempfile
 import threading
 import unittest
@@ -19,12 +18,10 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
-from harness import ROOT, Installation, free_address, wait_until
+import tools
+from harness import Installation, free_address, wait_until
 
-sys.path.insert(0, str(ROOT / "client/python/src"))
-
-from reckoner import InvalidWebhook, verify_webhook
-from reckoner.transport import CLUSTER_NAME, Transport, authority_of, fingerprint
+reckoner, client_transport = tools.module("reckoner"), tools.module("reckoner.transport")
 
 CATALOGUE = """\
 kind: Catalogue
@@ -133,7 +130,7 @@ class TestRotation(unittest.TestCase):
 
     def call(self, request, token, body=None, transport=None, key=""):
         """Calls with the Python client, which verifies the node by the token's fingerprint."""
-        transport = transport or Transport(self.addresses, token, None)
+        transport = transport or client_transport.Transport(self.addresses, token, None)
         headers = {"content-type": "application/json"} | ({"idempotency-key": key} if key else {})
         return transport.call(*request.split(), None if body is None else json.dumps(body).encode(), headers, 30)
 
@@ -150,10 +147,14 @@ class TestRotation(unittest.TestCase):
         """They request no authority, expect a single one, and accept no intermediate certificate."""
         pem = self.get("/v1/authority", authority)[1]
         self.assertEqual(pem.count("BEGIN CERTIFICATE"), 1)
-        self.assertEqual(fingerprint(ssl.PEM_cert_to_DER_cert(pem)), authority_of(token))
+        self.assertEqual(
+            client_transport.fingerprint(ssl.PEM_cert_to_DER_cert(pem)), client_transport.authority_of(token)
+        )
         plain = http.client.HTTPConnection(self.addresses[0], timeout=30)
         plain.connect()
-        ssl.create_default_context(cadata=pem).wrap_socket(plain.sock, server_hostname=CLUSTER_NAME).close()
+        ssl.create_default_context(cadata=pem).wrap_socket(
+            plain.sock, server_hostname=client_transport.CLUSTER_NAME
+        ).close()
 
     def put_endpoint(self):
         return self.cluster.json(f"endpoints put shop --url http://{self.receiver}/ --type payment.received")["secret"]
@@ -181,7 +182,7 @@ class TestRotation(unittest.TestCase):
         return re.search(r"https://billing.example.com/c/#(\S+)", self.mails[0].get_body().get_content())[1]
 
     def use_token(self, token):
-        self.token, self.producer = token, Transport(self.addresses, token, None)
+        self.token, self.producer = token, client_transport.Transport(self.addresses, token, None)
 
     def test_the_secret_is_rotated_without_a_stop(self):
         cluster, bills = self.cluster, "/v1/customers/acme/bills"
@@ -204,12 +205,12 @@ class TestRotation(unittest.TestCase):
         self.roll_out(f"\ufeff# Saved on Windows\r\nprevious {OLD}\r\n\r\n{NEW}\r\n")
         self.assert_released_clients_work(old_token, old_authority)
         new_token, new_key = cluster.json("token rotate web")["text"], self.put_endpoint()
-        self.assertNotEqual(authority_of(new_token), authority_of(old_token))
+        self.assertNotEqual(client_transport.authority_of(new_token), client_transport.authority_of(old_token))
         for token in (old_token, new_token):
             self.assertEqual(self.call(keyed, token, {}, key="first"), stored_link)
             self.assertEqual(self.get(bills, both_authorities, token)[0], 200)
         webhook = self.next_webhook("1.00")
-        self.assertEqual(verify_webhook(old_key, *webhook), verify_webhook(new_key, *webhook))
+        self.assertEqual(reckoner.verify_webhook(old_key, *webhook), reckoner.verify_webhook(new_key, *webhook))
         self.use_token(new_token)
         self.write("administrator.secret", NEW)
 
@@ -223,8 +224,8 @@ class TestRotation(unittest.TestCase):
         for token in (link, stored_link["path"].removeprefix("/c/#")):
             self.assertEqual(self.get(bills, both_authorities, token)[0], 200)
         webhook = self.next_webhook("2.00")
-        verify_webhook(new_key, *webhook)
-        self.assertRaises(InvalidWebhook, verify_webhook, old_key, *webhook)
+        reckoner.verify_webhook(new_key, *webhook)
+        self.assertRaises(reckoner.InvalidWebhook, reckoner.verify_webhook, old_key, *webhook)
 
         # With the second file the caller trusts the node, so it is the node that rejects the retired secret.
         for secrets in (OLD, f"{OLD}\n{NEW}"):

@@ -13,7 +13,7 @@ pub fn run(folder: &str, module: &str) {
         .args(["-B", "-m", "unittest", "discover", "--verbose", "--pattern", &format!("{module}.py")])
         .current_dir(format!("{}/../tests/{folder}", env!("CARGO_MANIFEST_DIR")))
         .env("RECKONER_BINARY", env!("CARGO_BIN_EXE_reckoner"))
-        .env("PYTHONPATH", "../compatibility")
+        .env("PYTHONPATH", "../compatibility:../support")
         .output()
         .expect("these tests need python3, version 3.11 or later");
     let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

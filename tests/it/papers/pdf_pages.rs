@@ -1,13 +1,11 @@
 //! Reads a long PDF invoice back with poppler.
 
-use std::process::Command;
-
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::invoice::print::{Format, print};
-use reckoner_client::task::Offload;
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_render::invoice::print::{Format, print};
+use reckoner_sdk::task::Offload;
 use reckoner_shard::base::money::Money;
 use reckoner_tests::shop::Shop;
-use reckoner_tests::skip::missing_tool;
+use reckoner_tests::skip;
 use serde_json::json;
 
 use super::e_invoices::{CATALOGUE, VAT, customer};
@@ -34,10 +32,8 @@ async fn the_printed_lines_of_all_pages_add_up() -> anyhow::Result<()> {
     assert!(matches!(&pdf.warnings[..], [warning] if warning.contains("no installed font")));
 
     std::fs::write(&path, pdf.bytes)?;
-    let Ok(output) = Command::new("pdftotext").arg("-layout").arg(&path).arg("-").output() else {
-        missing_tool("pdftotext is not installed, so the pages are not checked");
-        return Ok(());
-    };
+    let Some(mut pdftotext) = skip::program("pdftotext") else { return Ok(()) };
+    let output = pdftotext.arg("-layout").arg(&path).arg("-").output()?;
     let text = String::from_utf8(output.stdout)?;
     let pages: Vec<String> = text.split_terminator('\x0c').map(|page| page.replace([' ', '\n'], "")).collect();
     assert_eq!(pages.len(), 3);

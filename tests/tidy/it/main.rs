@@ -1,4 +1,5 @@
 //! Checks the text of the sources and the manual. It compiles none of the product.
 
 mod docs;
+mod optional_tools;
 mod tidy;

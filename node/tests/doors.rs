@@ -13,7 +13,7 @@ const FUZZING: &[&str] = &["c07_"];
 /// Random requests for each operation, besides the boundary cases. The script's default of 200 suits a release build.
 const EXAMPLES: &str = "25";
 
-/// The check that creates 50,000 accounts, which would slow down other checks on its cluster.
+/// The check that creates thousands of accounts, which would slow down other checks on its cluster.
 const PAGING: &[&str] = &["c10_"];
 
 /// Checks that spend most of their time waiting for nodes to stop, start or notice a fault.
@@ -22,7 +22,9 @@ const FAULTS: &[&str] = &["c15_", "c16_", "c22_", "c28_", "c29_", "cut_off"];
 fn run(flags: &[&str], checks: &[&str]) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/doors");
     let mut command = Command::new("python3");
-    command.arg(script).args(flags).arg(env!("CARGO_BIN_EXE_reckoner")).args(checks);
+    // The soak sets this variable, for every route and the largest customer.
+    let sample = std::env::var_os("RECKONER_SEEDS").is_none().then_some("--sample");
+    command.arg(script).args(sample).args(flags).arg(env!("CARGO_BIN_EXE_reckoner")).args(checks);
     if std::env::var_os("EXAMPLES").is_none() {
         command.env("EXAMPLES", EXAMPLES);
     }

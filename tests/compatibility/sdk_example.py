@@ -1,10 +1,9 @@
-"""Builds examples/rust-producer outside the workspace, checks its dependencies, and sends usage with it.
+"""Checks the dependencies of examples/rust-producer, and sends usage with the program that the workspace built of it.
 
-python3 tests/compatibility/sdk_example.py --binary target/debug/reckoner
+python3 tests/compatibility/sdk_example.py --programs target/debug
 """
 
 import argparse
-import os
 import re
 import shutil
 import subprocess
@@ -14,7 +13,6 @@ from pathlib import Path
 from harness import ROOT, Failure, Installation
 
 EXAMPLE = ROOT / "examples/rust-producer"
-TARGET = ROOT / "target/example"
 
 OUR_PACKAGES = {"reckoner-proto", "reckoner-sdk", "reckoner-shard"}
 
@@ -25,16 +23,8 @@ UNWANTED = re.compile(
 )
 
 
-def cargo(*arguments: str) -> str:
-    # Users do not have the workspace's compiler flags. The wrapper lints the example alone.
-    settings = {"RUSTFLAGS": "", "RUSTC_WORKSPACE_WRAPPER": "clippy-driver", "CARGO_PROFILE_DEV_DEBUG": "false"}
-    environment = os.environ | settings | {"CARGO_TARGET_DIR": str(TARGET)}
-    command = ["cargo", *arguments]
-    return subprocess.run(command, cwd=EXAMPLE, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
 def check_packages() -> None:
-    tree = cargo("tree", "--prefix=none", "--edges=normal,build")
+    tree = subprocess.check_output(["cargo", "tree", "--prefix=none", "--edges=normal,build"], cwd=EXAMPLE, text=True)
     packages = {line.split()[0] for line in tree.splitlines()} - {EXAMPLE.name}
     ours = {name for name in packages if name.startswith("reckoner-")}
     unwanted = sorted(ours - OUR_PACKAGES | set(filter(UNWANTED.search, packages)))
@@ -43,13 +33,13 @@ def check_packages() -> None:
     print(f"the example compiles {len(packages)} packages")
 
 
-def check_usage(binary: Path) -> None:
-    with tempfile.TemporaryDirectory() as folder, Installation(binary, Path(folder)) as reckoner:
+def check_usage(programs: Path) -> None:
+    with tempfile.TemporaryDirectory() as folder, Installation(programs / "reckoner", Path(folder)) as reckoner:
         reckoner.set_clock("2026-09-20T12:00:00")
         reckoner.serve("data")
         reckoner.run(f"apply -f {ROOT / 'examples/quickstart'}")
         token = reckoner.json("token create gateway --role producer")["text"]
-        program, environment = TARGET / "debug" / EXAMPLE.name, reckoner.environment | {"RECKONER_TOKEN": token}
+        program, environment = programs.resolve() / EXAMPLE.name, reckoner.environment | {"RECKONER_TOKEN": token}
         for expected in ["3 accepted, 0 duplicate, 0 rejected", "0 accepted, 3 duplicate, 0 rejected"]:
             printed = subprocess.check_output([program], env=environment, text=True, timeout=120)
             if printed.strip() != expected:
@@ -64,15 +54,13 @@ def check_usage(binary: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", type=Path, required=True, help="the binary built from this checkout")
-    binary = parser.parse_args().binary
+    parser.add_argument("--programs", type=Path, required=True, help="the folder with the workspace's programs")
+    programs = parser.parse_args().programs
 
-    # The workspace's versions make the build repeatable.
+    # The workspace's versions make the list repeatable.
     shutil.copyfile(ROOT / "Cargo.lock", EXAMPLE / "Cargo.lock")
     check_packages()
-    cargo("rustc", "--quiet", "--", "-D", "warnings")
-    cargo("fmt", "--check")
-    check_usage(binary)
+    check_usage(programs)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::Path;
 
+use reckoner_model::sample;
 use reckoner_tests::cluster_bugs::{self, FAULTS};
 use reckoner_tests::recorded_seeds::RECORD_COMMAND;
 use reckoner_tests::soak;
@@ -20,24 +21,25 @@ fn extra(words: &str) -> Vec<String> {
     words.split_whitespace().map(str::to_owned).collect()
 }
 
-fn check_good(seeds: std::ops::Range<u64>, words: &str) {
+fn check_good(count: u64, words: &str) {
+    let seeds = sample::seeds(count).map(|seed| seed + 1);
     let soaked = soak::run(program(), soak::seeds(seeds, &extra(words)), PARALLEL, None);
     println!("{soaked}");
     assert!(soaked.failures.is_empty(), "{soaked}");
     assert!(soaked.faults > soaked.seeds && soaked.checked > soaked.seeds, "too little happened: {soaked}");
 }
 
-/// One crash point of every step that the run takes.
-fn check_crash_points(layer: &str) {
+/// One crash point of every `step`th kind of disk call that the run makes.
+fn check_crash_points(layer: &str, step: usize) {
     let points = soak::crash_points(program(), 1, layer).unwrap_or_else(|words| panic!("{words}"));
     let mut by_step: BTreeMap<String, Vec<soak::Job>> = BTreeMap::new();
     for point in points {
         let step = point.1.last().and_then(|word| word.split_once(':')).expect("a point has a step").0.to_owned();
         by_step.entry(step).or_default().push(point);
     }
-    let steps = by_step.len();
-    let drawn = by_step.into_values().map(|mut points| points.swap_remove(points.len() * 2 / 3));
+    let drawn = by_step.into_values().step_by(step).map(|mut points| points.swap_remove(points.len() * 2 / 3));
     let drawn: Vec<soak::Job> = drawn.collect();
+    let steps = drawn.len();
     let soaked = soak::run(program(), drawn, PARALLEL, None);
     println!("{steps} steps: {soaked}");
     assert!(soaked.failures.is_empty(), "{soaked}");
@@ -46,17 +48,17 @@ fn check_crash_points(layer: &str) {
 
 #[test]
 fn whole_nodes_keep_their_promises_under_faults() {
-    check_good(1..7, "--layer nodes");
+    check_good(20, "--layer nodes");
 }
 
 #[test]
 fn years_of_bills_are_whole_under_faults() {
-    check_good(1..5, "--layer years");
+    check_good(10, "--layer years");
 }
 
 #[test]
 fn replication_keeps_its_promises_under_faults() {
-    check_good(1..11, "--layer groups");
+    check_good(100, "--layer groups");
 }
 
 /// Runs that once broke a promise, and by what.
@@ -83,7 +85,8 @@ fn what_was_found_stays_mended() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for (seed, words) in [(3, "--layer nodes"), (11, "--layer nodes"), (7, "--layer groups")] {
+    let runs = [(7, "--layer groups"), (3, "--layer nodes"), (11, "--layer nodes")];
+    for (seed, words) in runs.into_iter().take(if sample::step() == 1 { 3 } else { 2 }) {
         let (good, first) = soak::seed(program(), seed, &extra(words));
         let (_, second) = soak::seed(program(), seed, &extra(words));
         assert!(good && first.contains("trace"), "{first}");
@@ -93,13 +96,14 @@ fn the_same_seed_gives_the_same_run() {
 
 #[test]
 fn a_node_may_end_at_any_call_to_its_disks() {
-    check_crash_points("groups");
-    check_crash_points("nodes");
+    check_crash_points("groups", 1);
+    check_crash_points("nodes", sample::step());
 }
 
 #[test]
 fn injected_bugs_are_found() {
-    let reports = cluster_bugs::run(program(), FAULTS, PARALLEL, None, |report| {
+    let faults = Vec::from_iter(FAULTS.iter().copied().step_by(sample::step()));
+    let reports = cluster_bugs::run(program(), &faults, PARALLEL, None, |report| {
         println!("{report}");
         if let Some(seed) = report.new_seed() {
             // The test harness hides the output of the print macros when a test passes.

@@ -2,8 +2,10 @@
 //! [`crate::soak_log`]'s.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use anyhow::Context as _;
 use clap::ValueEnum;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
@@ -19,6 +21,9 @@ use crate::soak_properties;
 /// A part of a soak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Part {
+    /// All tests, with the whole of each random run that `cargo test` only samples. They need cargo, and do not count
+    /// towards --minutes.
+    WholeRuns,
     /// The property tests of the workspace, with fresh seeds. They need cargo, and do not count towards --minutes.
     Properties,
     /// Faults put in on purpose, each until it is found.
@@ -54,7 +59,7 @@ pub struct Soak {
     #[arg(long)]
     seconds: Option<u64>,
     /// Which parts.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Properties, Part::InjectedBugs, Part::CrashPoints, Part::Seeds])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::WholeRuns, Part::Properties, Part::InjectedBugs, Part::CrashPoints, Part::Seeds])]
     parts: Vec<Part>,
     /// Write a row to this file; tests/SOAK.md when it has no name.
     #[arg(long, num_args = 0..=1)]
@@ -92,9 +97,10 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         return processes(program, soak, &root, &file);
     }
 
-    let properties_hold = !soak.parts.contains(&Part::Properties) || properties(soak, &root, &file)?;
-    if soak.parts == [Part::Properties] {
-        return Ok(properties_hold);
+    let mut tests_pass = !soak.parts.contains(&Part::WholeRuns) || whole_runs(&root)?;
+    tests_pass &= !soak.parts.contains(&Part::Properties) || properties(soak, &root, &file)?;
+    if soak.parts.iter().all(|part| matches!(part, Part::WholeRuns | Part::Properties)) {
+        return Ok(tests_pass);
     }
 
     let begin = Instant::now();
@@ -155,7 +161,14 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         let row = Row { crash_points: points, bug, ..Row::now(&root, "simulation", &soaked)? };
         soak_log::append(&file, &row)?;
     }
-    Ok(properties_hold && soaked.failures.is_empty() && bug.0 == bug.1)
+    Ok(tests_pass && soaked.failures.is_empty() && bug.0 == bug.1)
+}
+
+/// Runs all tests with the whole of each random run, and returns whether they passed.
+fn whole_runs(root: &Path) -> anyhow::Result<bool> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args(["test", "--workspace", "--no-fail-fast"]).current_dir(root).env("RECKONER_SEEDS", "all");
+    Ok(cargo.status().context("cannot start cargo")?.success())
 }
 
 /// Runs the property tests, and returns whether all of them passed.

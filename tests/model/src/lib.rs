@@ -14,6 +14,8 @@ pub mod model;
 pub mod off_cycle_bills;
 #[path = "../../support/processor_time.rs"]
 mod processor_time;
+#[path = "../../support/sample.rs"]
+pub mod sample;
 #[path = "../../support/skip.rs"]
 mod skip;
 pub mod year_checks;

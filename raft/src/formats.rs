@@ -10,9 +10,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The first format.
 pub const FIRST: u32 = 1;
 
-/// The newest format that this program knows. Formats 2 and 3 are encoded like format 1. Each may hold state of the
+/// The oldest format under which a node serves, and so the format of a new directory. A directory of an older format
+/// opens, and is raised first.
+pub const OLDEST_SERVED: u32 = 3;
+
+/// The newest format that this program knows. Formats 2 to 4 are encoded like format 1. Each may hold state of the
 /// machine version with its number, which an older program cannot apply.
-pub const NEWEST: u32 = 3;
+pub const NEWEST: u32 = 4;
 
 /// A message that cannot be read: what was wrong with it.
 #[derive(Debug, Clone, thiserror::Error)]

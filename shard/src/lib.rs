@@ -10,3 +10,8 @@ pub mod machine;
 pub mod placement;
 pub mod pricing;
 pub mod usage;
+
+#[cfg(test)]
+#[path = "../../tests/support/sample.rs"]
+#[allow(dead_code, reason = "the reference model uses the rest")]
+mod sample;

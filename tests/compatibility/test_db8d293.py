@@ -1,7 +1,7 @@
 """The stored data of release db8d293 is recognised and left alone."""
 
 import os
-import tarfile
+import shutil
 import tempfile
 import unittest
 from pathlib import Path
@@ -16,8 +16,7 @@ class Db8d293(unittest.TestCase):
 
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        with tarfile.open(RELEASES / "db8d293/db8d293.tar.xz") as tar:
-            tar.extractall(self.folder, filter="data")
+        shutil.unpack_archive(RELEASES / "db8d293/db8d293.tar.xz", self.folder)
         self.reckoner = self.enterContext(Installation(BINARY, self.folder))
         self.reckoner.set_clock("2026-12-15T12:00:00")
 

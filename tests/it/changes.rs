@@ -11,8 +11,8 @@ use reckoner_server::routing::shard_client;
 use reckoner_server::start::environment::Environment;
 use reckoner_server::tables::command::{self as meta, Register};
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_tests::cli::reckoner;
 use reckoner_tests::push::set_up;
@@ -36,7 +36,7 @@ async fn the_remains_of_a_failed_job_are_reported_and_then_removed() -> Result<(
     document.effective = document.effective.next();
     let rejected = Catalogue::compile(&document).unwrap();
     blobs::keep(&context, vec![(rejected.hash, document.canonical().into())]).await.unwrap();
-    let hold = [Command::hold(&rejected, None, None, MACHINE_VERSION)];
+    let hold = [Command::hold(&rejected, None, None)];
     assert_eq!(shard_client::execute(&context, SHARD, &hold).await.unwrap().0, [CommandOutcome::Done(Done::Changed)]);
     let (hash, effective) = (rejected.hash.to_vec().into(), rejected.effective.ordinal());
     let register = Register { name: name.clone(), hash, effective, version: 0 };

@@ -72,8 +72,6 @@ async fn start(config: LocalConfig) -> Result<(LocalCluster, Client)> {
     let cluster = LocalCluster::start(LocalConfig { settings, ..config }).await?;
     let client = cluster.client();
     set_up(&client).await?;
-    let shards = || cluster.running().flat_map(|node| node.context().shards.all());
-    until(async || Ok(shards().all(|shard| shard.machine_version() >= 2))).await?;
     Ok((cluster, client))
 }
 

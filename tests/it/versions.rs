@@ -9,12 +9,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use reckoner_raft::formats::NEWEST;
+use reckoner_server::api::admin::health;
 use reckoner_server::base::config::Config;
 use reckoner_server::base::datadir::DataDirError;
 use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_server::node::StartError;
+use reckoner_server::replica::shard::Shard;
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::state::MACHINE_VERSION;
+use reckoner_shard::base::rules::{MACHINE_VERSION, OLDEST_SERVED_MACHINE};
+use reckoner_shard::machine::command::Command;
 use reckoner_tests::push::{Producer, counted, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 
@@ -177,6 +180,65 @@ async fn a_node_that_was_rolled_back_too_late_is_named() -> anyhow::Result<()> {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(context);
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_from_before_the_last_release_is_served_only_after_every_node_is_upgraded() -> anyhow::Result<()> {
+    const OLD: u32 = OLDEST_SERVED_MACHINE - 1;
+    let programs = Arc::new(Mutex::new(BTreeMap::from([(1, OLD), (2, OLD), (3, OLD)])));
+    let given = programs.clone();
+    let config = LocalConfig {
+        nodes: 3,
+        shards: 1,
+        environment: Some(Arc::new(move |node, mut environment| {
+            environment.machine = given.lock()[&node];
+            environment
+        })),
+        ..LocalConfig::default()
+    };
+    let mut cluster = LocalCluster::start(config).await?;
+    let client = cluster.client();
+    set_up(&client).await?;
+    let producer = Producer::begin(&client).await?;
+    producer.push(1..=50).await?;
+    producer.flush().await?;
+
+    // Two of three nodes return with the new program. They elect a leader, which takes nothing.
+    for node in 1..=3 {
+        cluster.stop_node(node).await;
+        programs.lock().insert(node, MACHINE_VERSION);
+    }
+    cluster.restart(1).await?;
+    cluster.restart(2).await?;
+    let begin = Instant::now();
+    let (context, leader) = loop {
+        let mut replicas =
+            cluster.running().filter_map(|node| Some((node.context(), node.context().shards.get(SHARD)?)));
+        let is_caught_up = |shard: &Shard| shard.leads() && shard.has_begun() && shard.machine_version() == OLD;
+        if let Some((context, shard)) = replicas.find(|(_, shard)| is_caught_up(shard)) {
+            break (context.clone(), shard);
+        }
+        ensure!(begin.elapsed() < PATIENCE, "no leader is elected");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    };
+    for rejection in [leader.command(&[Command::Tick]).await.err(), leader.push(&[]).await.err()] {
+        let rejection = rejection.context("the leader proposed an entry")?.to_string();
+        ensure!(rejection.contains("is still being set up or upgraded"), "{rejection}");
+    }
+    let findings = context.findings();
+    ensure!(!health::is_ready(&findings) && health::in_words(&findings).contains("start all nodes"), "{findings:?}");
+    drop((context, leader));
+
+    cluster.restart(3).await?;
+    cluster.ready(PATIENCE).await?;
+    for node in 1..=3 {
+        assert_eq!(machine(&cluster, node).await?, MACHINE_VERSION, "node {node}");
+    }
+    producer.push(51..=100).await?;
+    producer.flush().await?;
+    assert_eq!(counted(&client).await?, (100, units_through(100)));
     cluster.stop().await;
     Ok(())
 }

@@ -28,9 +28,9 @@ use reckoner_server::routing::context::Context;
 use reckoner_server::start::environment::{Environment, transport};
 use reckoner_server::start::joining;
 use reckoner_server::store::blobs::MemoryBlobs;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use tempfile::TempDir;
 use turmoil::net::{TcpListener, TcpStream};
 

@@ -148,7 +148,7 @@ fn main() -> ExitCode {
 
         // These verbs show that the comparisons catch injected bugs.
         Verb::InjectedBugs { cases, from } => {
-            let caught = fold::injected_bugs::run(from, cases);
+            let caught = fold::injected_bugs::run(from, cases, 1);
             println!("{:<45} | caught after", "fault");
             caught.iter().for_each(|caught| println!("{caught}"));
             let all = caught.iter().all(|caught| caught.after.is_some());
@@ -156,7 +156,7 @@ fn main() -> ExitCode {
         }
         Verb::InjectedYears { customers } => {
             report::remember_panics();
-            let caught = injected_bugs::run(customers);
+            let caught = injected_bugs::run(customers, 1);
             println!("{:<55} | caught after", "bug");
             caught.iter().for_each(|caught| println!("{caught}"));
             let all = caught.iter().all(|caught| caught.after.is_some());

@@ -13,8 +13,8 @@ use rand::rngs::SmallRng;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::trust::credentials::Credentials;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use serde_json::json;
 
 use crate::cluster::{self, Machine, Settings};

@@ -7,12 +7,12 @@ use std::time::Instant;
 use anyhow::{Result, anyhow, ensure};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::problem::Problem;
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::codec::encode;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::usage::series::SeriesKey;
 use serde_json::{Value, json};
@@ -72,7 +72,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
     let input = FoldInput {
         hierarchy: &hierarchy,
         cycle: cycle(),
-        machine: MACHINE_VERSION,
+        rules: Rules::NEWEST,
         catalogue: &catalogue,
         contract: Some(&contract),
         counters,

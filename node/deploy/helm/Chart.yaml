@@ -1,5 +1,5 @@
 apiVersion: v2
 name: reckoner
 description: A Reckoner cluster, which turns usage into bills
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0

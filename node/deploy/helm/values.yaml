@@ -1,5 +1,5 @@
 # The container image. Build it from the Containerfile, push it to your registry, and enter its name here.
-image: reckoner:0.3.0
+image: reckoner:0.4.0
 # The number of nodes. You can increase it at any time. Before you decrease it, drain and remove the surplus nodes.
 replicas: 3
 # The number of shards when the cluster is created. To change it later, run `reckoner cluster shards scale`.

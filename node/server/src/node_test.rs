@@ -419,7 +419,7 @@ async fn a_refused_flush_stops_the_node() {
         clock: Arc::new(SystemClock),
         trusts_own_clock: false,
         injected_bug: None,
-        machine: reckoner_shard::machine::state::MACHINE_VERSION,
+        machine: reckoner_shard::base::rules::MACHINE_VERSION,
         may_be_old: false,
         others: Default::default(),
         workers: Arc::new(InPlaceWorkers),

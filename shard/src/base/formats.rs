@@ -1,29 +1,9 @@
-//! The machine version, and the versions of the stored and replicated encodings that this program reads.
+//! The versions of the stored and replicated encodings that this program reads.
 //!
 //! To change an encoding, raise its `newest`, leave `oldest` alone, and branch on the number in the reader. Bills are
 //! hashed and replicas compare bytes, so a writer may use the new encoding only under a new machine version.
 
 use std::fmt;
-
-/// The newest version of the state machine's behaviour and billing rules. This program also has every older one, since
-/// a stored log, cycle or bill can name it. The tests replay a golden log of each.
-///
-/// Version 2 limits a refund by the gross amounts that later bills have paid back
-/// (`billing/v2/charges.rs`), moves record ids to disk instead of dropping them
-/// (`machine/metering/sealing.rs`), and closes plain customers on any terms with the general fold
-/// (`machine/plain/plain_fold.rs`).
-///
-/// Version 3 accepts dated prices in closed cycles and before scheduled versions (`machine/customers/catalogues.rs`),
-/// has conditional changes (`machine/customers/etags.rs`), and restricts marketplace usage
-/// (`machine/metering/seller_limits.rs`). It limits credits by the open amount of each charge (`billing/open_items`),
-/// and keeps counted records for the usage archive (`machine/records`).
-pub const MACHINE_VERSION: u32 = 3;
-
-/// The machine version of release 0.2.0.
-pub const SECOND_MACHINE: u32 = 2;
-
-/// The machine version of release 0.3.0.
-pub const THIRD_MACHINE: u32 = 3;
 
 /// The versions of one encoding that released programs have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,6 +21,7 @@ pub mod profile;
 pub(crate) mod protobuf;
 pub mod refusal;
 pub mod residence;
+pub mod rules;
 pub(crate) mod schema;
 pub mod sorted_map;
 pub mod spelling;

@@ -21,7 +21,7 @@ const TAX_ID_DIGITS_MIN: usize = 2;
 const KOSOVO: &str = "XK";
 
 #[doc(hidden)]
-pub const LOCATION_NEEDS_UPGRADE: &str =
+pub(crate) const LOCATION_NEEDS_UPGRADE: &str =
     "`city`, `postal_code` and `state` need every node to run this release; finish the upgrade and try again";
 
 /// An empty field is not set. This message is also the stored form.

@@ -97,7 +97,7 @@ impl<'a> BillBuilder<'a> {
                 hash: catalogue.hash,
             },
             contract: self.contract.map(ContractVersion::of),
-            machine: self.input.machine,
+            machine: self.input.rules.machine,
             stages,
             difference: None,
             refund: None,

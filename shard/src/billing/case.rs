@@ -9,9 +9,9 @@ use super::fold::fold;
 use super::input::{Counter, FoldInput};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
-use crate::base::formats::MACHINE_VERSION;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity};
+use crate::base::rules::Rules;
 use crate::base::time::Timestamp;
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ContractDocument;
@@ -96,7 +96,7 @@ impl Case {
         let input = FoldInput {
             hierarchy: &self.hierarchy,
             cycle: "2024-09".parse().unwrap(),
-            machine: MACHINE_VERSION,
+            rules: Rules::NEWEST,
             catalogue: &self.catalogue,
             contract: self.contract.as_ref(),
             counters: counters.collect(),

@@ -94,7 +94,7 @@ pub(super) fn fold_under<'a>(
         cycle,
         calendar: &hierarchy.calendar,
         plans,
-        machine: input.machine,
+        rules: input.rules,
         balances: &input.balances,
         interim: input.interim,
         spans: &spans,

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
+use crate::base::rules::Rules;
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::{LineKind, UnpricedReason};
 use crate::billing::case::{Case, data_transfer, family_of_95_tb, graduated, instance_hours, transfer};
@@ -336,7 +337,7 @@ fn strangers_have_no_bill() {
     let input = FoldInput {
         hierarchy,
         cycle,
-        machine: crate::base::formats::MACHINE_VERSION,
+        rules: Rules::NEWEST,
         catalogue,
         contract: None,
         counters,

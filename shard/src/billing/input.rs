@@ -6,6 +6,7 @@ use super::annual::year_terms::YearTerms;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
@@ -24,9 +25,8 @@ pub const LINES_MAX: usize = 12_000_000;
 pub struct FoldInput<'a> {
     pub hierarchy: &'a Hierarchy,
     pub cycle: CycleId,
-    /// The machine version whose rules apply. A rule that changes an amount must keep its old result for older
-    /// versions, or issued bills stop verifying.
-    pub machine: u32,
+    /// A change of an amount must keep its old result under older rules, or issued bills stop verifying.
+    pub rules: Rules,
     pub catalogue: &'a Catalogue,
     /// The version that governs the cycle; one that does not is left aside.
     pub contract: Option<&'a Contract>,
@@ -103,6 +103,11 @@ pub enum FoldError {
         "the bill of payer '{payer}' exceeds the limit of {LINES_MAX} lines; merge clauses, or narrow their scopes"
     )]
     TooManyLines { payer: AccountId },
+    #[error(
+        "the cycle has a line of 10^18 or more for payer '{payer}', which is too large to be credited; correct the \
+         usage or the price that caused it"
+    )]
+    TooLargeToCredit { payer: AccountId },
     #[error("account '{0}' has usage but does not belong to the hierarchy")]
     UnknownAccount(AccountId),
 }

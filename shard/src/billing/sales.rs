@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::body::bill::{BillBody, FIRST_MACHINE, Item, Line, LineKind};
+use super::body::bill::{BillBody, Item, Line, LineKind};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, Rate};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -96,5 +96,5 @@ pub fn net_amounts<'b>(
 /// Whether a line of a seller's statement passes on collected sales.
 pub fn is_proceeds(body: &BillBody, line: &Line) -> bool {
     let is_counted = |item: &Item| item.series.service == MARKETPLACE && item.series.usage_type == PROCEEDS;
-    body.machine > FIRST_MACHINE && line.kind() == LineKind::Usage && body.item(line).is_some_and(is_counted)
+    body.rules().has_sellers && line.kind() == LineKind::Usage && body.item(line).is_some_and(is_counted)
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bank::bank_entry::{BankEntry, Placement, UndoStep};
 use super::cash::instrument::Means;
-use super::cash::payment::{Direction, Notice, NoticeKind, Payment, RefusalClass, Route};
+use super::cash::payment::{Direction, Notice, Payment, Route};
 use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::PaymentId;
@@ -294,34 +294,6 @@ impl BooksCommand {
     /// The error says what is wrong with the bytes.
     pub fn decode(bytes: &[u8]) -> Result<BooksCommand, String> {
         postcard::from_bytes(bytes).map_err(|error| format!("a ledger command cannot be decoded: {error}"))
-    }
-
-    /// Whether a node of machine version 1 can decode it.
-    pub fn is_of_first_machine(&self) -> bool {
-        use PayerAction::*;
-        let action = match &self.action {
-            SlotAction::Mail { .. }
-            | SlotAction::Total { .. }
-            | SlotAction::SubscriptionEvents { .. }
-            | SlotAction::AddRevenue { .. }
-            | SlotAction::DismissUnpriced { .. } => {
-                return false;
-            }
-            SlotAction::Payer { action, .. }
-            | SlotAction::OfPayment { action, .. }
-            | SlotAction::DryRun { action, .. } => action,
-            _ => return true,
-        };
-        match action {
-            BeginPrepared { .. } | ReportDispute { .. } | ReportRefund { .. } | SaveCard { .. } | Transfers(_) => false,
-            PutInstrument { means, .. } => !means.has_address(),
-            Report { notice, .. } => !matches!(
-                notice.outcome,
-                NoticeKind::Refused(RefusalClass::Minimum) | NoticeKind::Returned(RefusalClass::Minimum)
-            ),
-            TakeIn { payment, .. } => payment.provider_id.is_none(),
-            _ => true,
-        }
     }
 
     /// The hierarchy that it names.

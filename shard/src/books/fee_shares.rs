@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fee_time::FeeTime;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{ClauseId, SkuId};
 use crate::base::money::{Money, Rate};
 use crate::base::time::{CycleId, DAY, Period, Timestamp};
@@ -42,12 +41,12 @@ struct Coupon {
 
 /// Whether a further bill has a discount that may belong to a fee on an earlier bill of its cycle.
 pub fn has_late_discount(body: &BillBody) -> bool {
-    body.difference.is_some() && body.machine >= THIRD_MACHINE && !discounts(body).is_empty()
+    body.difference.is_some() && body.rules().dates_fee_discounts && !discounts(body).is_empty()
 }
 
 /// The earlier cycles that may have charged a fee of several months which a bill credits.
 pub fn credited_cycles(body: &BillBody) -> BTreeSet<CycleId> {
-    let postings = body.balances.iter().filter(|posting| body.machine >= THIRD_MACHINE && !posting.before.is_zero());
+    let postings = body.balances.iter().filter(|posting| body.rules().dates_fee_discounts && !posting.before.is_zero());
     let paid = postings.filter_map(|posting| posting.key.ahead().and(posting.key.period));
     // A cycle that starts within a month has days of the next one.
     let months = paid.filter(|period| length(*period) > i128::from(31 * DAY)).map(|period| period.from.cycle());

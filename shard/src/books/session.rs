@@ -12,11 +12,11 @@ use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, Reversal, total};
 use super::notify::event::{EventKind, PaymentSummary};
 use super::payer::Payer;
 use super::storage::page::{PageId, StoredPayments};
-use crate::base::formats::MACHINE_VERSION;
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::{CycleId, DAY, Timestamp};
 
 /// No amount in the books reaches this, 10^20 of a currency, so that no sum of a payer overflows.

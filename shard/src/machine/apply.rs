@@ -7,9 +7,9 @@ use super::customers::catalogue_holds::Requirements;
 use super::customers::catalogues::needed_blob;
 use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, State};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, ShardId};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::placement::SLOTS;
 
 /// What an entry came to.
@@ -167,7 +167,7 @@ impl State {
                 // Its number follows once everybody can have it.
                 let version = CatalogueVersion { version: u64::MAX, hash, effective, not_for };
                 let (stages, waves) = (*stages, *waves.clone());
-                let changes_from = changes_from.filter(|_| self.machine >= THIRD_MACHINE);
+                let changes_from = changes_from.filter(|_| supports(self.machine, Feature::DatedPrices));
                 self.hold_catalogue(
                     name,
                     version,
@@ -231,11 +231,11 @@ impl State {
         if version <= self.machine {
             return Done::Unchanged;
         }
-        if self.machine < THIRD_MACHINE && version >= THIRD_MACHINE {
+        if !supports(self.machine, Feature::ExactIds) && supports(version, Feature::ExactIds) {
             self.schedule_exact_ids();
         }
         self.machine = version;
-        if version >= THIRD_MACHINE {
+        if supports(version, Feature::PackedCustomers) {
             self.start_packing();
         }
         self.recount_ids();

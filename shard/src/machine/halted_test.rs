@@ -8,9 +8,10 @@ use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry
 use super::invoicing::due::DueStep;
 use super::plain::plain_fold::DoubleFold;
 use super::records::ArchiveCommand;
-use super::state::{MACHINE_VERSION, State};
+use super::state::State;
 use super::tests::test_shard::*;
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::placement::slot_of;
 use crate::usage::segment_writer::{HeadMode, Writer};
 

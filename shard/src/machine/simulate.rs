@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use super::command::{BatchVerdict, Command, CommandOutcome, Outcome, Verdict};
 use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::invoicing::fold_source::{FoldSource, NoSource};
-use super::state::{Blobs, MACHINE_VERSION, State};
+use super::state::{Blobs, State};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
@@ -20,6 +20,7 @@ use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
 use crate::base::money::{Money, SCALE};
 use crate::base::problem::Problem;
 use crate::base::refusal::Refusal;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::Rounding;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
@@ -117,7 +118,7 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
     let source = shard.source(&hierarchy.root, cycle)?;
     let mut input = FoldInput {
         hierarchy: &hierarchy,
-        machine: MACHINE_VERSION,
+        rules: Rules::NEWEST,
         catalogue: &catalogue,
         contract: contract.as_ref(),
         balances: drawn(billed, |own| own < cycle),

@@ -20,18 +20,16 @@ use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
-use super::plain::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles};
+use super::plain::plain_root::{PlainRoot, Profiles};
 use super::records::Outbox;
 use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::calendar::Calendar;
-pub use crate::base::formats::MACHINE_VERSION;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{FIRST_MACHINE, Feature, MACHINE_VERSION, supports};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::books::storage::slot_books::SlotBooks;
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
@@ -338,7 +336,7 @@ impl LiveSlot {
 
     /// Notes a record that came after its cycle's cut. A plain customer stays one if that is its newest cut cycle.
     pub fn note_late(&mut self, number: u32, cycle: CycleId, machine: u32) {
-        let stays_plain = |plain: &PlainRoot| machine >= GENERAL_MACHINE && plain.open() == cycle.next();
+        let stays_plain = |plain: &PlainRoot| supports(machine, Feature::GeneralClose) && plain.open() == cycle.next();
         if self.data.roots[number].plain().is_some_and(stays_plain) {
             self.data.roots.change_plain(number, |own| own.change_extras(|own| own.late = own.late.saturating_add(1)));
         } else {
@@ -528,7 +526,7 @@ impl State {
         let entry = self.slots.get_mut(usize::from(slot.0));
         let entry = entry.expect("an owned slot is one of all slots");
         let live = entry.get_or_insert_with(|| {
-            let roots = Roots::new(self.machine >= THIRD_MACHINE);
+            let roots = Roots::new(supports(self.machine, Feature::PackedCustomers));
             Box::new(LiveSlot::new(SlotData { roots, ..SlotData::new(slot, generation.max(1)) }))
         });
         live.thaw();
@@ -546,8 +544,8 @@ impl State {
         live.due.changed(number);
         if let Some(plain) = live.data.roots[number].plain() {
             self.promoted = Some((number, plain.clone()));
-            live.row_mut(number).is_imported = self.machine >= GENERAL_MACHINE;
-        } else if self.machine >= GENERAL_MACHINE && live.data.roots.row(number).lacks_import_mark() {
+            live.row_mut(number).is_imported = supports(self.machine, Feature::GeneralClose);
+        } else if supports(self.machine, Feature::GeneralClose) && live.data.roots.row(number).lacks_import_mark() {
             live.row_mut(number).is_imported = true;
         }
         Ok((live, number))
@@ -557,7 +555,9 @@ impl State {
     pub(super) fn keep_plain(&mut self) {
         let Some((number, plain)) = self.promoted.take() else { return };
         let live = self.slots[usize::from(slot_of(plain.name.as_str()).0)].as_mut().expect("its slot was just written");
-        if *live.data.roots.row(number) == (RootRow { is_imported: self.machine >= GENERAL_MACHINE, ..plain.row() }) {
+        if *live.data.roots.row(number)
+            == (RootRow { is_imported: supports(self.machine, Feature::GeneralClose), ..plain.row() })
+        {
             live.thaw();
             live.put_plain(number, plain);
         }

@@ -6,9 +6,6 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::Timestamp;
 
-/// The first machine version that takes restated totals.
-pub(crate) const RESTATING_MACHINE: u32 = 2;
-
 /// Totals in one slot, at 80 bytes each.
 pub const LAST_TOTALS_MAX: usize = 1 << 20;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
@@ -20,7 +21,7 @@ use reckoner_shard::machine::command::{
 use reckoner_shard::machine::encoding::codec::{decode_outcome, encode_commands, encode_noted_usage_entry};
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::history::HistoryPage;
-use reckoner_shard::machine::state::{Blobs, MACHINE_VERSION, State};
+use reckoner_shard::machine::state::{Blobs, State};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;

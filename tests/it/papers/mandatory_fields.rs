@@ -1,6 +1,6 @@
 //! `validate` names everything that would keep a bill from being an e-invoice.
 
-use reckoner_client::files::documents::read_files;
+use reckoner_files::documents::read_files;
 
 use super::e_invoices::{CATALOGUE, VAT, customer};
 

@@ -1,8 +1,8 @@
 //! Every format of an invoice states how the ledger will have it paid.
 
-use reckoner_client::invoice::fetch::InvoiceReader;
-use reckoner_client::invoice::print::{Format, print};
-use reckoner_client::task::Offload;
+use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_render::invoice::print::{Format, print};
+use reckoner_sdk::task::Offload;
 use reckoner_tests::shop::Shop;
 use serde_json::json;
 

@@ -1,13 +1,14 @@
 //! Customers through more than a year: what lasts from bill to bill agrees with the reference model, and no bug that
 //! lives between bills passes. How a customer lives is in `customer/life.rs`.
 //!
-//! `RECKONER_YEARS=5000` runs more; `RECKONER_SEED=17` runs one again.
+//! [`sample`] chooses the seeds.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use reckoner_model::customer::injected_bugs;
 use reckoner_model::customer::life::live;
+use reckoner_model::sample;
 
 /// How many in the quick suite, which has eight minutes for everything. They still meet each case below.
 const YEARS: u64 = 700;
@@ -61,12 +62,7 @@ const MEETS: &[&str] = &[
 
 #[test]
 fn what_lasts_agrees_month_after_month() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
-    let seeds = match number("RECKONER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("RECKONER_YEARS").unwrap_or(YEARS),
-    };
-    let is_enough = seeds.end - seeds.start >= YEARS;
+    let seeds = sample::seeds(YEARS);
     let mut met: BTreeMap<String, u64> = BTreeMap::new();
     for seed in seeds {
         match catch_unwind(AssertUnwindSafe(|| live(seed, None))) {
@@ -76,12 +72,12 @@ fn what_lasts_agrees_month_after_month() {
     }
     println!("{met:#?}");
     let never: Vec<&&str> = MEETS.iter().filter(|what| !met.contains_key(**what)).collect();
-    assert!(!is_enough || never.is_empty(), "no customer met {never:?}; met {met:#?}");
+    assert!(!sample::is_whole(YEARS) || never.is_empty(), "no customer met {never:?}; met {met:#?}");
 }
 
 #[test]
 fn a_bug_between_bills_is_found() {
-    let caught = injected_bugs::run(injected_bugs::CUSTOMERS_MAX);
+    let caught = injected_bugs::run(injected_bugs::CUSTOMERS_MAX, sample::step());
     let never: Vec<&str> = caught.iter().filter(|caught| caught.after.is_none()).map(|caught| caught.name).collect();
     assert!(never.is_empty(), "not found by {} customers: {never:?}", injected_bugs::CUSTOMERS_MAX);
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use reckoner_model::fold::case::Case;
+use reckoner_model::sample;
 use reckoner_shard::billing::body::bill::{BillBody, LineKind, PricePart, Source};
 use reckoner_shard::billing::costs::daily_costs;
 use reckoner_shard::billing::fold::fold;
@@ -12,9 +13,9 @@ const CASES: u64 = 2_000;
 
 #[test]
 fn daily_costs_add_up_to_the_usage_lines_of_each_series() {
-    let with_days =
-        (0..CASES).filter(|seed| Case::draw(*seed).folded(|input| Ok(check(input, *seed))).unwrap()).count();
-    assert!(with_days as u64 > CASES / 4, "only {with_days} of {CASES} cases have a cost on some day");
+    let has_days = |seed: &u64| Case::draw(*seed).folded(|input| Ok(check(input, *seed))).unwrap();
+    let (with_days, cases) = (sample::seeds(CASES).filter(has_days).count(), sample::seeds(CASES).count());
+    assert!(with_days > cases / 4, "only {with_days} of {cases} cases have a cost on some day");
 }
 
 /// Returns whether any cost has a day.

@@ -2,12 +2,13 @@
 //! reference model. Every line, every exact total and every payable must agree to the last digit, and a wrong engine
 //! must not pass.
 //!
-//! `RECKONER_FOLDS=100000` runs more; `RECKONER_SEED=17` runs one again.
+//! [`sample`] chooses the seeds.
 
 use std::time::Duration;
 
 use reckoner_model::fold::case::Case;
 use reckoner_model::fold::{injected_bugs, soak};
+use reckoner_model::sample;
 
 /// Bills of one run of the quick suite.
 const FOLDS: u64 = 6_000;
@@ -166,11 +167,7 @@ const MEETS: &[&str] = &[
 
 #[test]
 fn engine_and_model_fold_alike() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
-    let seeds = match number("RECKONER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("RECKONER_FOLDS").unwrap_or(FOLDS),
-    };
+    let seeds = sample::seeds(FOLDS);
     let enough = seeds.end - seeds.start >= 1_000;
     let soaked = soak::run(seeds);
     assert!(soaked.failures.is_empty(), "{soaked}\nrun one again with RECKONER_SEED=<seed>");
@@ -180,7 +177,7 @@ fn engine_and_model_fold_alike() {
 
 #[test]
 fn a_large_hierarchy_takes_its_time_and_no_more() {
-    for seed in 0..GROWN_CASES {
+    for seed in sample::seeds(GROWN_CASES) {
         let case = Case::draw(seed);
         let time = |case: &Case| case.time().unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         let (_, few) = time(&case);
@@ -191,8 +188,8 @@ fn a_large_hierarchy_takes_its_time_and_no_more() {
 
 #[test]
 fn a_wrong_engine_is_found_out() {
-    let caught = injected_bugs::run(0, injected_bugs::CASES_MAX);
+    let caught = injected_bugs::run(0, injected_bugs::CASES_MAX, sample::step());
     let never: Vec<&str> = caught.iter().filter(|caught| caught.after.is_none()).map(|caught| caught.name).collect();
     assert!(never.is_empty(), "not found within {} cases: {never:?}", injected_bugs::CASES_MAX);
-    assert!(caught.len() >= 150, "only {} faults are injected", caught.len());
+    assert!(caught.len() * sample::step() >= 150, "only {} faults are injected", caught.len());
 }

@@ -3,7 +3,7 @@
 //! prices, snapshots and restores. Verdicts, counters and bills must agree to the last digit, and the log replayed must
 //! give the same state.
 //!
-//! `RECKONER_HISTORIES=20000` runs more; `RECKONER_SEED=17` runs one again.
+//! [`sample`] chooses the seeds.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,6 +16,7 @@ use reckoner_model::model::calendar::{Cycle, cycle_name, start_of};
 use reckoner_model::model::ledger::{SendMode, SentRecord};
 use reckoner_model::model::record::Row;
 use reckoner_model::model::series::{is_summed, list, text};
+use reckoner_model::sample;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -519,11 +520,7 @@ impl History {
 
 #[test]
 fn machine_and_model_agree() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
-    let seeds = match number("RECKONER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("RECKONER_HISTORIES").unwrap_or(HISTORIES),
-    };
+    let seeds = sample::seeds(HISTORIES);
     let count = seeds.end - seeds.start;
     let mut met: BTreeMap<String, u64> = BTreeMap::new();
     for seed in seeds {
@@ -541,7 +538,7 @@ fn machine_and_model_agree() {
 /// The same records in another order, cut into other batches, by id or by number, give the same bytes.
 #[test]
 fn any_order_and_batching_bills_alike() {
-    for seed in 0..ORDERS {
+    for seed in sample::seeds(ORDERS) {
         let History { mut rng, mut test, catalogue, roots, .. } = History::new(seed);
         let root = roots[0].clone();
         let mut other = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);

@@ -1,13 +1,14 @@
 //! Random bills of random customers as papers: whatever a bill holds, its charges in FOCUS, its first page and its
 //! transaction come to its payable, to the last digit. The console's tests let programs of others read the files.
 //!
-//! `RECKONER_BILLS=10000` runs more; `RECKONER_FOCUS=DIR` keeps their datasets for a validator.
+//! [`sample`] chooses how many; `RECKONER_FOCUS=DIR` keeps their datasets for a validator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use reckoner_model::customer::life::bills_of;
+use reckoner_model::sample;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, Totals, render};
 use reckoner_render::export::table::{Cell, Row, csv_header};
@@ -17,17 +18,16 @@ use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_render::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::party::InvoiceLayout;
-use reckoner_shard::billing::adjustments::refund::{check_line, refund};
+use reckoner_shard::billing::adjustments::refund::{check_line, refund_under};
 use reckoner_shard::billing::body::bill::{BillBody, LineKind, drawn};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
 use reckoner_shard::billing::invoicing::kind::Refund;
 
-/// How many in the quick suite.
-const BILLS: usize = 1_000;
+const BILLS: u64 = 1_000;
 
 #[test]
 fn every_paper_comes_to_the_payable() {
-    let count = std::env::var("RECKONER_BILLS").map_or(BILLS, |count| count.parse().unwrap());
+    let count = sample::seeds(BILLS).count();
     let (folder, datasets) =
         (std::env::var("RECKONER_FOCUS").ok(), [Dataset::CostAndUsage, Dataset::InvoiceDetail, Dataset::Hledger]);
     let mut seller = Seller::default();
@@ -56,9 +56,10 @@ fn every_paper_comes_to_the_payable() {
 
     use LineKind::{Credit, Discount, Fee, Prepaid, Shortfall, Tax, TrueUp};
     assert!(
-        [Credit, Discount, Fee, Prepaid, LineKind::Refund, Shortfall, Tax, TrueUp]
-            .iter()
-            .all(|kind| met.contains(kind))
+        !sample::is_whole(BILLS)
+            || [Credit, Discount, Fee, Prepaid, LineKind::Refund, Shortfall, Tax, TrueUp]
+                .iter()
+                .all(|kind| met.contains(kind))
     );
     for dataset in datasets.into_iter().chain([Dataset::BillingPeriod]) {
         let Some(folder) = &folder else { break };
@@ -91,7 +92,14 @@ fn the_credit_notes_of_a_whole_bill_clear_its_receivable_and_every_tax_account()
         let (mut documents, mut line) =
             (vec![bill.clone()], (1..=bill.lines.len() as u32).find(|id| check_line(&bill, *id).is_ok()));
         loop {
-            let next = refund(&bill, &documents[1..], &drawn(&documents, |_| true), &Refund { line, ..asked.clone() });
+            let next = refund_under(
+                bill.machine,
+                &bill,
+                &documents[1..],
+                &drawn(&documents, |_| true),
+                &Refund { line, ..asked.clone() },
+            )
+            .unwrap();
             match (next, line.take()) {
                 (Some(note), _) => documents.push(note),
                 (None, Some(_)) => (),

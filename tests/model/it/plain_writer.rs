@@ -1,7 +1,7 @@
 //! The plain writer against the general fold, on the random catalogues and contracts that the reference model checks.
 //! Whatever the writer takes must be the same bytes, so terms that it wrongly takes for plain are found too.
 //!
-//! `RECKONER_FOLDS=100000` runs more; `RECKONER_SEED=17` runs one again.
+//! [`sample`] chooses the seeds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,11 @@ use reckoner_model::compare::key_of;
 use reckoner_model::draw::words::{chance, decimal, one};
 use reckoner_model::draw::{catalogue, contract, fees, refine, terms, usage};
 use reckoner_model::model::series::list;
+use reckoner_model::sample;
 use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, Source};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
@@ -22,7 +24,6 @@ use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::billing::v1::plain_bill::{PlainCustomer, PlainWriter};
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::usage::series::SeriesKey;
 use serde_json::{Value, json};
@@ -56,13 +57,12 @@ const MEETS: [&str; 15] = [
 
 #[test]
 fn the_plain_writer_writes_the_bytes_of_the_general_fold() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let seeds = number("RECKONER_SEED").map_or(0..number("RECKONER_FOLDS").unwrap_or(CATALOGUES), |own| own..own + 1);
+    let seeds = sample::seeds(CATALOGUES);
     let mut met = BTreeMap::new();
-    seeds.clone().for_each(|seed| compare(seed, &mut met));
+    seeds.for_each(|seed| compare(seed, &mut met));
     println!("{met:#?}");
     let missed: Vec<_> = MEETS.iter().filter(|case| met.get(*case).is_none_or(|count| *count < 5)).collect();
-    assert!(missed.is_empty() || seeds.count() == 1, "hardly any written bill has {missed:?}");
+    assert!(missed.is_empty() || !sample::is_whole(CATALOGUES), "hardly any written bill has {missed:?}");
 }
 
 fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
@@ -128,7 +128,7 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
             observations: &[],
         });
         let input = input(&hierarchy, cycle, &catalogue, contract.as_ref(), counters.collect());
-        let bodies = fold(&FoldInput { machine, ..input }).unwrap();
+        let bodies = fold(&FoldInput { rules: Rules::of(machine), ..input }).unwrap();
         let hashed = |bytes: Vec<u8>| (body_hash(&bytes), bytes);
         let same = bodies.iter().map(encode).map(hashed).eq(written.bytes.map(|own| (own.hash(), own.to_vec())));
         assert!(same && bodies.iter().all(|body| body.payable == written.payable), "seed {seed}, {name}: {bodies:#?}");
@@ -271,7 +271,7 @@ fn input<'a>(
     FoldInput {
         hierarchy,
         cycle,
-        machine: MACHINE_VERSION,
+        rules: Rules::NEWEST,
         catalogue,
         contract,
         counters,

@@ -1,7 +1,7 @@
 //! Customers live through fourteen months on random plans, in their own time zones and cycles. Each change is a request
 //! to the machine. Every bill must be what the model comes to day by day, and what the same rows in a contract come to.
 //!
-//! `RECKONER_YEARS=5000` runs more; `RECKONER_SEED=17` runs one again.
+//! [`sample`] chooses the seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +16,14 @@ use reckoner_model::journal::{Journal, PREPAYMENTS, RECEIVABLE, TAX};
 use reckoner_model::model::exact::{self, Exact, Total as _, exact};
 use reckoner_model::model::plans::{Day, Subscriber, counted, fees};
 use reckoner_model::model::series::list;
+use reckoner_model::sample;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, Source};
 use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
+use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::command::Command;
 use reckoner_shard::machine::customers::amendment::SubscriptionRequest;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -44,10 +45,12 @@ const MEETS: [&str; 6] = ["time", "difference", "full", "trial", "pause", "end"]
 
 #[test]
 fn a_year_on_plans_costs_what_its_days_cost() {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let seeds = number("RECKONER_SEED").map_or(0..number("RECKONER_YEARS").unwrap_or(CUSTOMERS), |own| own..own + 1);
-    let met: BTreeSet<String> = seeds.clone().flat_map(live).collect();
-    assert!(MEETS.iter().all(|case| met.contains(*case)) || seeds.count() == 1, "only these were met: {met:?}");
+    let seeds = sample::seeds(CUSTOMERS);
+    let met: BTreeSet<String> = seeds.flat_map(live).collect();
+    assert!(
+        MEETS.iter().all(|case| met.contains(*case)) || !sample::is_whole(CUSTOMERS),
+        "only these were met: {met:?}"
+    );
 }
 
 /// Bills one customer month by month, and answers what it met.
@@ -173,9 +176,11 @@ impl TaxedYear {
 }
 
 fn request(machine: &mut Machine, hierarchy: &HierarchyDocument, request: &SubscriptionRequest) {
-    let amendment = machine.state.view().amend(&hierarchy.root, request, &machine.store);
-    let amendment = amendment.unwrap_or_else(|refusal| panic!("{request:?}: {refusal}"));
-    machine.done(Command::AmendContract { document: amendment.document, replaces: amendment.replaces, event: None });
+    let (view, change) = (machine.state.view(), ChangeRequest::Subscription(request.clone()));
+    let proposal = view.propose(&hierarchy.root, (change, &[]), CycleId::FIRST, &machine.store);
+    if let Some(command) = proposal.unwrap_or_else(|refusal| panic!("{request:?}: {refusal}")).command() {
+        machine.done(command);
+    }
 }
 
 fn draw_catalogue(rng: &mut SmallRng) -> Value {

@@ -3,6 +3,7 @@
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use reckoner_model::fold::case::Case;
+use reckoner_model::sample;
 use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
@@ -10,14 +11,13 @@ use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::usage::series::SeriesKey;
 use serde_json::json;
 
-/// `RECKONER_FOLDS` sets another number.
 const CASES: u64 = 2_000;
 
 #[test]
 fn merging_accounts_changes_no_total_or_balance() {
-    let cases = std::env::var("RECKONER_FOLDS").map_or(CASES, |text| text.parse().unwrap());
+    let cases = sample::seeds(CASES).count() as u64;
     let mut merged = 0;
-    for seed in 0..cases {
+    for seed in sample::seeds(CASES) {
         let (mut case, mut random) = (Case::draw(seed), SmallRng::seed_from_u64(seed));
         let Some(accounts) = case.hierarchy["accounts"].as_array_mut() else { continue };
         for (number, mut twin) in accounts.clone().into_iter().flat_map(|account| vec![account; 3]).enumerate() {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::{MACHINE_VERSION, Rules};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
@@ -77,7 +77,7 @@ impl Seller {
         let bills = fold(&FoldInput {
             hierarchy: &hierarchy,
             cycle: self.cycle,
-            machine: self.machine,
+            rules: Rules::of(self.machine),
             catalogue: &catalogue,
             contract: Some(&contract),
             counters: keys.iter().zip(sales).map(counter).collect(),
@@ -160,7 +160,7 @@ fn each_service_returns_its_own_commission() {
 
 #[test]
 fn sales_from_before_the_upgrade_return_the_lowest_rate() {
-    let mut seller = Seller { machine: SECOND_MACHINE, ..Seller::new(&[tiers("contract_year")]) };
+    let mut seller = Seller { machine: 2, ..Seller::new(&[tiers("contract_year")]) };
     check([2_000, -100].map(|sales| seller.close(sales)), ["300", "-20"]);
     seller.machine = MACHINE_VERSION;
     check([seller.close(-500)], ["-50"]);

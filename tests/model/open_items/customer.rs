@@ -10,6 +10,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::body::bill::{BillBody, postings};
@@ -21,6 +22,7 @@ use reckoner_shard::billing::plans::quote::{Quote, quote};
 use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
+use reckoner_shard::machine::customers::amendment::NO_CONTRACT;
 use reckoner_shard::machine::customers::amendment::SubscriptionRequest;
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
@@ -280,7 +282,12 @@ impl Customer {
         let (view, cycle) = (self.view(), self.cycle());
         let documents = self.bodies(view.cycles(&root())?.balance_documents(cycle).map(|(_, bill)| bill.body_hash));
         let proposal = view.propose(&root(), (request, &documents), cycle, &self.machine.store)?;
-        let Some(command) = proposal.command() else { return Ok(()) };
+        let Some(mut command) = proposal.command() else { return Ok(()) };
+        if !supports(view.machine, Feature::CustomerChanges) {
+            // The logs of older releases hold the whole contract.
+            let replaces = view.contracts(&root())?.last().map_or(NO_CONTRACT, |newest| newest.hash);
+            command = Command::AmendContract { document: proposal.document().to_vec(), replaces, event: None };
+        }
         self.machine.done(command);
 
         let (cycles, index) = (self.view().cycles(&root())?, self.machine.state.index());
@@ -336,7 +343,8 @@ impl Customer {
                     &self.bodies(others),
                     &cycles.posted(),
                     asked,
-                );
+                )
+                .unwrap();
                 (Vec::from_iter(note), None)
             }
             cause => {

@@ -7,8 +7,8 @@ use rand::{Rng, SeedableRng};
 use reckoner_model::journal::{PREPAYMENTS, transaction};
 use reckoner_render::export::face_value::remainders;
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_shard::base::formats::MACHINE_VERSION;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

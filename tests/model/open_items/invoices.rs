@@ -3,7 +3,7 @@
 use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::{Invoice, days};
 use reckoner_render::invoice::itemized::model::{InvoiceLine, ItemizedInvoice};
-use reckoner_shard::base::formats::MACHINE_VERSION;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::contract::grant_request::Benefit;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use serde_json::{Value, json};

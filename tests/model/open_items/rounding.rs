@@ -3,8 +3,8 @@
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng, SeedableRng};
-use reckoner_shard::base::formats::MACHINE_VERSION;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use serde_json::{Value, json};
 

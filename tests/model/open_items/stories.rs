@@ -1,7 +1,7 @@
 //! Ordinary stories, with their amounts worked out beside them.
 
-use reckoner_shard::base::formats::MACHINE_VERSION;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::contract::grant_request::Benefit;
 use reckoner_shard::machine::command::{Command, CommandOutcome};

@@ -1,6 +1,6 @@
 //! The twelfth decimal of a prorated amount decides no tie, from machine version 3 on.
 
-use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ fn prorated_fees_add_up_to_their_exact_sum() {
         let mut prices = catalogue();
         prices["rounding"]["mode"] = json!(mode);
         prices["plans"][2]["fees"][0]["amount"] = json!(fee);
-        for (version, payable) in [(SECOND_MACHINE, old), (MACHINE_VERSION, new)] {
+        for (version, payable) in [(2, old), (MACHINE_VERSION, new)] {
             let mut acme = Customer::under(Catalogue::compile(&read(&prices)).unwrap().into(), version, &[]);
             (0..3).for_each(|_| _ = acme.close());
             for id in ["a", "b", "c"] {
@@ -43,7 +43,7 @@ fn converted_units_are_billed_like_their_exact_quantity() {
             let mut prices = catalogue();
             (prices["rounding"], prices["prices"][0]["rate"]) = (json!({ "mode": mode, "at": at }), json!(rate));
             prices["skus"][0]["convert"] = json!({ "divide": "60" });
-            for (version, payable) in [(SECOND_MACHINE, old), (MACHINE_VERSION, new)] {
+            for (version, payable) in [(2, old), (MACHINE_VERSION, new)] {
                 let prices = Catalogue::compile(&read(&prices)).unwrap().into();
                 check([Customer::under(prices, version, &[vat(percent)]).uses("api", 20).close()], [payable]);
             }

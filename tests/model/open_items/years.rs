@@ -1,12 +1,13 @@
-//! Random years, checked against rules that need no model of the prices. `RECKONER_SEEDS=0..100000` chooses the seeds.
+//! Random years, checked against rules that need no model of the prices. [`sample`] chooses the seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use reckoner_model::sample;
 use reckoner_render::invoice::itemized::model::ItemizedInvoice;
-use reckoner_shard::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BalanceChange, LineKind, Source};
 use reckoner_shard::contract::balance::BalanceKind;
@@ -208,7 +209,7 @@ impl Year {
             for (line, item) in body.lines.iter().filter_map(|line| Some((line, body.item(line)?))) {
                 let service = &item.series.service;
                 match line.source {
-                    Source::Refund { .. } if body.refund.is_some() || body.credit_rules() < MACHINE_VERSION => {
+                    Source::Refund { .. } if body.refund.is_some() || !body.credit_rules().has_open_items() => {
                         _ = self.credited_services.insert(service.clone())
                     }
                     Source::Refund { .. } => {
@@ -271,11 +272,9 @@ impl Year {
 
 /// Runs every seed, and then names those that failed.
 pub fn for_seeds(count: u64, test: fn(u64)) {
-    let chosen = std::env::var("RECKONER_SEEDS").unwrap_or(format!("0..{count}"));
-    let [first, end] = <[&str; 2]>::from(chosen.split_once("..").unwrap()).map(|seed| seed.parse().unwrap());
     let fails =
         |seed: &u64| std::panic::catch_unwind(|| test(*seed)).inspect_err(|_| println!("seed {seed} failed")).is_err();
-    assert_eq!(Vec::from_iter((first..end).filter(fails)), [0; 0], "these seeds failed");
+    assert_eq!(Vec::from_iter(sample::seeds(count).filter(fails)), [0; 0], "these seeds failed");
 }
 
 fn play_whole_year(seed: u64) {
@@ -322,7 +321,7 @@ fn the_rules_hold_in_rare_years() {
 #[test]
 fn the_rules_hold_for_documents_from_before_an_upgrade() {
     for_seeds(200, |seed| {
-        let (mut year, mut steps_before) = (Year::new(seed, SECOND_MACHINE), 4 + seed % 12);
+        let (mut year, mut steps_before) = (Year::new(seed, 2), 4 + seed % 12);
         year.play(|year| {
             match (steps_before, year.acme.bills().first()) {
                 (0, _) => return year.step(),
@@ -350,7 +349,7 @@ fn the_rules_hold_for_documents_from_before_an_upgrade() {
 #[test]
 fn amounts_without_credit_notes_and_grants_are_those_of_version_2() {
     for_seeds(100, |seed| {
-        let [old, new] = [SECOND_MACHINE, MACHINE_VERSION].map(|version| {
+        let [old, new] = [2, MACHINE_VERSION].map(|version| {
             let mut year = Year::new(seed, version);
             year.play(Year::ordinary_step);
             // In version 2, a prepayment pays a new fee before the money that comes back of the old one does.

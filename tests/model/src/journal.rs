@@ -9,7 +9,7 @@ use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, render};
 use reckoner_render::invoice::issued::Invoice;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::adjustments::refund::refund;
+use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
 use reckoner_shard::billing::invoicing::cycle::post;
@@ -61,7 +61,9 @@ impl Journal {
             line: None,
             service: None,
         };
-        self.book(refund(bill, &Vec::from_iter(others), &self.balances, &asked).as_slice());
+        self.book(
+            refund_under(bill.machine, bill, &Vec::from_iter(others), &self.balances, &asked).unwrap().as_slice(),
+        );
     }
 
     /// The debit balance of all accounts whose names begin with `prefix`, as "-5 EUR, 3 USD". Empty if it is zero.

@@ -7,7 +7,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::billing::adjustments::refund::refund;
+use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, postings};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
 use reckoner_shard::billing::invoicing::cycle::Posting;
@@ -183,7 +183,7 @@ impl DifferentialTest {
         let known = |hash: &Hash| bodies.iter().find(|body| body_hash(&encode(body)) == *hash);
         let others = earlier.iter().map(|hash| known(hash).unwrap_or_else(|| &self.refunds[hash]).clone());
         let others: Vec<BillBody> = others.collect();
-        let body = refund(&billed, &others, &cycles.posted(), &asked);
+        let body = refund_under(billed.machine, &billed, &others, &cycles.posted(), &asked).unwrap();
         let facts = facts_of(&billed, cycle, &others);
 
         // The engine and the model must agree on the balances and the amount.

@@ -22,6 +22,18 @@ const THREADS_IN: &[&str] = &[
     "node/tests/binary.rs",
 ];
 
+/// Files that negotiate or check versions, and so compare two machine versions with each other.
+const VERSION_COMPARISONS_IN: &[&str] = &[
+    "client/files/src/bundle.rs",
+    "node/server/src/apply/upgrade.rs",
+    "node/server/src/drive/admin/versions.rs",
+    "node/server/src/drive/moves/slot_migration.rs",
+    "node/server/src/replica/actor.rs",
+    "node/server/src/replica/shard.rs",
+    "shard/src/machine/apply.rs",
+    "shard/src/machine/encoding/snapshot.rs",
+];
+
 /// Module files with more in them than `mod` lines, each with its reason.
 const DOORS_WITH_LOGIC: &[(&str, &str)] = &[("client/cli/src/lib.rs", "the switchboard of all verbs")];
 
@@ -406,6 +418,41 @@ fn what_has_one_owner_stands_in_one_file() {
         }
     }
     expect_none("one function names an account's owner, and the product has no unsafe code", found);
+}
+
+/// The other side of each comparison of a machine version in formatted code. A `match` or a range yields its text.
+fn version_comparisons(code: &str) -> Vec<&str> {
+    let is_version = |word: &str| {
+        let word = word.trim_end_matches(['(', ')', ',', ';']);
+        ["machine", "machine_version", "_MACHINE", "MACHINE_VERSION"].iter().any(|name| word.ends_with(name))
+    };
+    let words = Vec::from_iter(code.split_whitespace());
+    let comparisons = words.windows(3).filter_map(|window| match *window {
+        [left, "<" | "<=" | ">" | ">=" | "==" | "!=", right] if is_version(left) => Some(right),
+        [left, "<" | "<=" | ">" | ">=" | "==" | "!=", right] if is_version(right) => Some(left),
+        ["match", subject, "{"] if is_version(subject) => Some(subject),
+        [_, range, _] if range.contains(").contains(&") && is_version(range) => Some(range),
+        _ => None,
+    });
+    comparisons.collect()
+}
+
+#[test]
+fn only_the_table_knows_machine_versions() {
+    let code =
+        "if self.machine >= 3 && 2 == shard.machine_version() { match body.machine { } (1..3).contains(&machine) }";
+    assert_eq!(version_comparisons(code), ["3", "2", "body.machine", "(1..3).contains(&machine)"]);
+
+    let mut found = Vec::new();
+    let is_test = |source: &Source| source.path.contains("tests/") || source.path.ends_with("_test.rs");
+    for source in sources().iter().filter(|source| !is_test(source) && source.path != "shard/src/base/rules.rs") {
+        let code = Vec::from_iter(source.product().map(|(_, line)| line)).join(" ");
+        let is_number = |other: &str| other.starts_with(|letter: char| letter.is_ascii_digit());
+        let is_allowed = |other: &&str| VERSION_COMPARISONS_IN.contains(&source.path.as_str()) && !is_number(other);
+        let others = version_comparisons(&code).into_iter().filter(|other| !is_allowed(other));
+        found.extend(others.map(|other| format!("{}: compares a machine version with {other}", source.path)));
+    }
+    expect_none("ask `Rules::of` or `supports` in shard/src/base/rules.rs", found);
 }
 
 #[test]

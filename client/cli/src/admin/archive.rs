@@ -63,7 +63,6 @@ async fn set(arguments: SetArguments, globals: &Globals, out: &Out) -> Result<Ar
         copy_from: arguments.copy_from.as_deref().map(absolute).transpose()?.unwrap_or_default(),
         keep_months: arguments.keep_months,
         cancel_copy: arguments.cancel_copy,
-        ..Default::default()
     };
 
     let client = globals.connect().await?;

@@ -24,7 +24,7 @@ pub(super) async fn run(arguments: ClockArguments, globals: &Globals, out: &Out)
     let mut reply = client.show_test_clock(ShowTestClockRequest::default()).await?;
     let later = |days: u16| Timestamp(reply.now_ns.saturating_add(i64::from(days) * DAY)).to_string();
     if let Some(to) = arguments.to.or(arguments.days.map(later)) {
-        let request = AdvanceTestClockRequest { to, ..Default::default() };
+        let request = AdvanceTestClockRequest { to };
         reply = client.advance_test_clock(request.clone()).await?;
         while reply.state == "running" {
             out.say(&format!("still advancing, at {} {}", Timestamp(reply.now_ns).date(), reply.waiting_for));

@@ -118,7 +118,7 @@ async fn pause(client: &Client) -> Result<BackupReply, Error> {
 }
 
 async fn end_pause(client: &Client) {
-    let request = PauseJobsRequest { end: true, ..Default::default() };
+    let request = PauseJobsRequest { end: true };
     // If this fails, the pause expires by itself.
     let _ = client.with_deadline(RENEWAL_INTERVAL).pause_jobs(request).await;
 }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::rules::{MACHINE_VERSION, Rules};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::adjustments::refund::{check_line, refund_under};
 use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, RefundedBill, Source};
@@ -15,7 +15,6 @@ use reckoner_shard::billing::invoicing::kind::{Kind, Refund};
 use reckoner_shard::billing::invoicing::one_off::adds_up;
 use reckoner_shard::billing::invoicing::void::credit_note;
 use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::rounding::RoundingRule;
 
@@ -163,7 +162,7 @@ impl Bundle {
         let is_closed = self.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(|kind| !kind.is_early()));
         let terms = match self.latest(bodies) {
             Some((index, body)) if !is_closed => self.known_by(index, body),
-            Some((_, body)) => (Kind::Correction, Timestamp(i64::MAX), body.machine, body.credit_rules()),
+            Some((_, body)) => (Kind::Correction, Timestamp(i64::MAX), body.machine, body.credit_rules().machine),
             None => (Kind::Correction, Timestamp(i64::MAX), MACHINE_VERSION, MACHINE_VERSION),
         };
         let further = self.bills(self.documents(), (bodies, &[]), terms)?;
@@ -179,7 +178,7 @@ impl Bundle {
     /// The terms of the run that issued a bill.
     fn known_by(&self, index: usize, body: &BillBody) -> RunTerms {
         let kind = Kind::named(&self.bills[index].kind).unwrap_or(Kind::Anniversary);
-        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine, body.credit_rules())
+        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine, body.credit_rules().machine)
     }
 
     /// The documents that counted for a payer when it got the one of this number. Some may have been voided since.
@@ -238,7 +237,7 @@ impl Bundle {
     /// The invoices of a run, if that was for a top-up. They name only the latest bills, so each of the others must be
     /// named by one in between.
     fn top_up_invoices(&self, earlier: &[BillBody], terms: RunTerms, voids: &Voids) -> Result<Vec<BillBody>, Error> {
-        if !matches!(terms, (Kind::Purchase, _, THIRD_MACHINE.., _)) {
+        if !matches!(terms, (Kind::Purchase, _, machine, _) if Rules::of(machine).invoices_top_ups_singly) {
             return Ok(Vec::new());
         }
         let invoices = self.source(self.documents(), terms)?.top_up_invoices(earlier).unwrap_or_default();
@@ -271,7 +270,7 @@ fn refunded_again(
     };
     let others: Vec<BillBody> =
         before.iter().filter(|own| codec::body_hash(&codec::encode(own)) != refunded.body).cloned().collect();
-    let of_bill = refund_under(body.machine, billed, &others, posted, &asked);
+    let of_bill = refund_under(body.machine, billed, &others, posted, &asked).ok()?;
     if of_bill.as_ref() == Some(body) {
         return of_bill;
     }
@@ -291,7 +290,8 @@ fn refunded_again(
     let service = charge.map(|(series, _)| series.service.clone());
     let requests =
         [Refund { line, ..asked.clone() }, Refund { line: of_item, ..asked.clone() }, Refund { service, ..asked }];
-    let mut notes = requests.iter().filter_map(|asked| refund_under(body.machine, billed, &others, posted, asked));
+    let mut notes =
+        requests.iter().filter_map(|asked| refund_under(body.machine, billed, &others, posted, asked).ok()?);
     notes.find(|again| again == body).or(of_bill)
 }
 

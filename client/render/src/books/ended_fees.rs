@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Period, SECOND, Timestamp};
@@ -79,7 +78,8 @@ impl EndedFees {
                 account.recurring.entry(month).or_default().0 += price.0;
             }
         }
-        for line in bill.body.lines.iter().filter(|line| line.quantity.is_some() || bill.body.machine >= THIRD_MACHINE)
+        for line in
+            bill.body.lines.iter().filter(|line| line.quantity.is_some() || bill.body.rules().dates_fee_discounts)
         {
             let (Source::Fee { fee, subscription, of, .. }, Some(item)) = (&line.source, bill.body.item(line)) else {
                 continue;

@@ -7,7 +7,6 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
@@ -80,7 +79,7 @@ fn postings_of_lines(invoice: &Invoice) -> Result<BillPostings, Error> {
 
     let sums = credits.into_iter().filter(|(_, amount)| !amount.is_zero());
     let sums = sums.map(|((currency, kind), amount)| (kind, -amount, currency)).collect();
-    Ok(BillPostings { sums, of_sellers, is_first_machine: invoice.body.machine == FIRST_MACHINE })
+    Ok(BillPostings { sums, of_sellers, is_first_machine: !invoice.body.rules().posts_liabilities })
 }
 
 /// What a refund pays back of each prepayment that was not used yet, with the service of its purchase. Prepayments

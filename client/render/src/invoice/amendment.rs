@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::{CycleId, Period};
 use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
@@ -46,9 +45,9 @@ impl<'i> AmendmentSearch<'i> {
             body.refund.is_none() && posting.key.charged_in().is_some() && (is_earlier || posting.change < Money::ZERO)
         };
         // A document of an older release keeps the references that it was issued with.
-        let (payments, lowered) = match body.credit_rules() {
-            ..THIRD_MACHINE => Default::default(),
-            _ => (
+        let (payments, lowered) = match body.credit_rules().prints_details {
+            false => Default::default(),
+            true => (
                 body.balances.iter().filter(is_of_other_cycle).map(|posting| &posting.key).collect(),
                 lowered_series(body),
             ),

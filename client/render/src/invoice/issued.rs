@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::party::{
@@ -295,7 +294,7 @@ impl Invoice {
                 if self.body.refund.is_none()
                     && item.is_some()
                     && line.amount < Money::ZERO
-                    && self.body.credit_rules() >= THIRD_MACHINE =>
+                    && self.body.credit_rules().has_open_items() =>
             {
                 with("Credit note")
             }

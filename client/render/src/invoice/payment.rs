@@ -3,7 +3,6 @@
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::books::cash::settlement::{DebitNotice, Settlement, SettlementMethod};
@@ -55,7 +54,7 @@ fn settlement_in(reply: &SettlementReply) -> Option<Settlement> {
 /// The section *Payment* of the HTML page and the PDF.
 pub fn section(invoice: &Invoice) -> Vec<String> {
     // A bill of an older release that was printed without this section stays without it.
-    let had_none = invoice.body.credit_rules() < THIRD_MACHINE && invoice.seller.issuer.payment.is_empty();
+    let had_none = !invoice.body.credit_rules().prints_details && invoice.seller.issuer.payment.is_empty();
     if had_none { Vec::new() } else { terms(invoice) }
 }
 

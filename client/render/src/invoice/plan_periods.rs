@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{GroupName, PriceId};
 use reckoner_shard::base::time::{DAY, HOUR, Period, Timestamp};
 use reckoner_shard::billing::body::bill::{Line, PricePart, Source};
@@ -81,7 +80,7 @@ impl<'i> Plans<'i> {
     /// `None` without plans, and for the bills of older machine versions, whose reprints must not change.
     fn of(invoice: &'i Invoice) -> Option<Plans<'i>> {
         let body = &invoice.body;
-        let contract = Contract::read(invoice.contract.as_ref().filter(|_| body.machine >= THIRD_MACHINE)?).ok()?;
+        let contract = Contract::read(invoice.contract.as_ref().filter(|_| body.rules().prints_details)?).ok()?;
         let subscribers = Vec::from_iter(contract.plans().map(|(subscription, _)| &subscription.who));
         let catalogue = subscribers.first().and_then(|_| invoice.seller.catalogue_with_plans())?;
 

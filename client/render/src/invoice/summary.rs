@@ -6,11 +6,10 @@ mod v1;
 use std::collections::BTreeMap;
 
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_shard::billing::adjustments::refund::ALREADY_REFUNDED;
-use reckoner_shard::billing::body::bill::{FIRST_MACHINE, Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
 use reckoner_shard::billing::rating::attribute::in_steps;
 
 use super::issued::{Invoice, kind_of};
@@ -98,13 +97,13 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
         add(&mut sums, sum);
     }
 
-    if body.credit_rules() == FIRST_MACHINE {
+    if !body.credit_rules().has_credit_lines() {
         v1::divide_refunds(invoice, &mut sums)?;
     } else if !body.already_refunded.is_zero() {
         add(&mut sums, Sum::of(SumKind::AlreadyRefunded, body.already_refunded));
     }
     sums.retain(|sum| {
-        sum.kind != SumKind::AlreadyRefunded || !sum.amount.is_zero() || body.credit_rules() == FIRST_MACHINE
+        sum.kind != SumKind::AlreadyRefunded || !sum.amount.is_zero() || !body.credit_rules().has_credit_lines()
     });
 
     let rest = Money(body.payable.0 - sums.iter().map(|own| own.amount.0).sum::<i128>());
@@ -143,7 +142,7 @@ pub(crate) fn sum_of(invoice: &Invoice, line: &Line, is_credit: bool) -> SumKind
         // A credit note that moves to a new fee leaves the old one in the same account.
         (_, Source::Clause { text, .. })
             if **text == *ALREADY_REFUNDED
-                && invoice.body.machine >= THIRD_MACHINE
+                && invoice.body.rules().has_open_items()
                 && !invoice.body.credit_lines().is_empty() =>
         {
             SumKind::AlreadyRefunded

@@ -83,14 +83,13 @@ impl Authorization {
 
     /// The request for [`Client::authorize`].
     pub fn request(&self) -> proto::AuthorizeRequest {
-        let request = proto::AuthorizeRequest {
+        proto::AuthorizeRequest {
             producer: self.producer.clone(),
             rows: rows(&self.records, &self.properties),
             feature: self.feature.clone().unwrap_or_default(),
             ttl: self.ttl,
             ..Default::default()
-        };
-        request
+        }
     }
 }
 
@@ -128,7 +127,6 @@ impl Client {
                 account: record.account.to_string(),
                 source: producer.clone(),
                 id: record.id,
-                ..Default::default()
             };
             if let Err(error) = impatient.release_authorization(request).await {
                 tracing::warn!(%error, "could not release a hold; it will expire");

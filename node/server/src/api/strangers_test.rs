@@ -223,6 +223,6 @@ async fn no_call_between_nodes_stops_one() {
     let shard = cluster.node(1).unwrap().context().shards.get(ShardId(1)).unwrap();
     let (outcomes, position) = shard.command(&[Command::Tick]).await.unwrap();
     assert!(matches!(outcomes[..], [CommandOutcome::Done(_)]) && position > Position::default(), "{outcomes:?}");
-    assert_eq!(shard.view(None).await.unwrap().view.machine, reckoner_shard::machine::state::MACHINE_VERSION);
+    assert_eq!(shard.view(None).await.unwrap().view.machine, reckoner_shard::base::rules::MACHINE_VERSION);
     cluster.stop().await;
 }

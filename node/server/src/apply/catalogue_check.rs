@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_files::zones::calendar_in;
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::{PathPart, Problem};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -24,11 +23,10 @@ pub(super) async fn check(
     context: &Arc<Context>,
     document: &CatalogueDocument,
     versions: &mut CatalogueVersions<'_>,
-    machine: u32,
 ) -> Result<(Option<NewVersion>, Vec<Problem>), ApiError> {
     let (name, effective, now) = (document.name.as_str(), document.effective, context.clock.now());
     let base = versions.at(name, effective).await?;
-    let previous = versions.at(name, effective.previous()).await?.filter(|_| machine >= THIRD_MACHINE);
+    let previous = versions.at(name, effective.previous()).await?;
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {
         let catalogue = Catalogue::compile(&copy)?;
@@ -53,16 +51,10 @@ pub(super) async fn check(
         Err(problems) => return Ok((None, problems)),
     };
 
-    if machine < SECOND_MACHINE && base.as_ref().is_some_and(|base| !base.changed_meters(&catalogue).is_empty()) {
-        return Err(ApiError::unavailable(
-            "changing a meter needs every node to run this release, but one is older or does not answer; finish the \
-             upgrade and try again",
-        ));
-    }
     if base.is_none_or(|base| base.not_for != catalogue.not_for) {
         problems.extend(check_left_behind(context, document).await?);
     }
-    Ok((Some(versions.add(Arc::new(catalogue), machine).await?), problems))
+    Ok((Some(versions.add(Arc::new(catalogue)).await?), problems))
 }
 
 fn is_about_history(problem: &Problem) -> bool {

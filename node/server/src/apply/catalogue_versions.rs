@@ -54,10 +54,10 @@ impl<'c> CatalogueVersions<'c> {
         }
     }
 
-    pub async fn add(&mut self, catalogue: Arc<Catalogue>, machine: u32) -> Result<NewVersion, ApiError> {
+    pub async fn add(&mut self, catalogue: Arc<Catalogue>) -> Result<NewVersion, ApiError> {
         let (name, hash, effective) = (catalogue.name.as_str(), catalogue.hash, catalogue.effective);
         let (base, newest) = (self.at(name, effective).await?, self.at(name, CycleId::LAST).await?);
-        let hold = Command::hold(&catalogue, base.as_deref(), newest.as_deref(), machine);
+        let hold = Command::hold(&catalogue, base.as_deref(), newest.as_deref());
         if let Some(same) = self.row_at(name, effective).filter(|row| row.hash == hash[..]) {
             return Ok(NewVersion { catalogue, number: same.version, hold });
         }

@@ -25,7 +25,6 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use super::catalogue_check;
 use super::catalogue_versions::{CatalogueVersions, NewVersion, compiled, hash_of};
 use super::checking::{PROBLEMS_MAX, on_worker, unknown};
-use super::upgrade::cluster_version;
 use crate::base::error::ApiError;
 use crate::peers::calls;
 use crate::routing::context::Context;
@@ -138,8 +137,7 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
 
 /// Checks every document by itself and against the others and what is known. Nothing is applied where one is wrong.
 pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Result<(), ApiError> {
-    let machine = cluster_version(context).await;
-    check_against(context, documents, &mut CatalogueVersions::registered(context), machine).await.map(drop)
+    check_against(context, documents, &mut CatalogueVersions::registered(context)).await.map(drop)
 }
 
 /// Adds the catalogue documents to `catalogues`, and returns them in their order.
@@ -147,7 +145,6 @@ pub(super) async fn check_against(
     context: &Arc<Context>,
     documents: &[ParsedDocument],
     catalogues: &mut CatalogueVersions<'_>,
-    machine: u32,
 ) -> Result<Vec<NewVersion>, ApiError> {
     let (mut found, mut versions) = (Vec::new(), Vec::new());
     let mut hierarchies: BTreeMap<String, String> = BTreeMap::new();
@@ -155,7 +152,7 @@ pub(super) async fn check_against(
     for document in documents {
         let problems = match &document.content {
             Content::Catalogue(catalogue) => {
-                let (version, problems) = catalogue_check::check(context, catalogue, catalogues, machine).await?;
+                let (version, problems) = catalogue_check::check(context, catalogue, catalogues).await?;
                 versions.extend(version);
                 problems
             }

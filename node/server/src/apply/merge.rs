@@ -6,7 +6,6 @@ use std::sync::Arc;
 use reckoner_files::documents::JOB_DOCUMENTS_MAX;
 use reckoner_sdk::proto::Document;
 use reckoner_sdk::source::catalogue_history::{CatalogueHistory, Parts};
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -18,7 +17,6 @@ use super::catalogue_versions::hash_of;
 use super::checking::on_worker;
 use super::job::{self, Content};
 use super::opening::restore_lost;
-use super::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::internal::JobDocument;
 use crate::peers::{blobs, calls};
@@ -102,7 +100,7 @@ pub(crate) async fn edit(
     let (etags, source) = (state.catalogue_etag(name.as_str()), format!("catalogue {name}"));
     let rows = state.catalogues().iter().filter(|row| row.name == name.as_str());
     let rows = BTreeMap::from_iter(rows.map(|row| (row.effective, row)));
-    let usage = match !rows.is_empty() && cluster_supports(context, THIRD_MACHINE).await {
+    let usage = match !rows.is_empty() {
         true => Some(shard_facts::catalogue_use(context, name).await?),
         false => None,
     };

@@ -5,7 +5,6 @@ mod catalogue_versions;
 mod checking;
 pub mod job;
 pub(crate) mod merge;
-pub(crate) mod newer_fields;
 pub(crate) mod opening;
 pub(crate) mod price_change;
 mod price_warnings;

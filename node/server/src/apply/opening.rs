@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_sdk::proto::Document;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags;
 use tokio::time::timeout;
@@ -14,8 +13,7 @@ use tokio::time::timeout;
 use super::catalogue_versions::CatalogueVersions;
 use super::job::{self, Content, ParsedDocument};
 use super::rehearsal::{self, Rehearsal};
-use super::upgrade::cluster_version;
-use super::{catalogue_check, newer_fields, price_warnings, step};
+use super::{catalogue_check, price_warnings, step};
 use crate::base::error::ApiError;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::internal::{JobDocument, OpenJobRequest};
@@ -140,11 +138,6 @@ async fn check(
             return Err(etags::mismatch(&format!("catalogue '{}'", catalogue.name)).into());
         }
     }
-    newer_fields::check(context, &Vec::from_iter(documents.iter().map(|document| &document.bytes[..]))).await?;
-    let machine = cluster_version(context).await;
-    if machine < THIRD_MACHINE {
-        return job::check_against(context, documents, &mut after, machine).await.map(|_| None);
-    }
 
     // An outdated document can fail other checks too, but only this rejection has it merged again.
     for step in job.steps.iter_mut().filter(|step| matches!(step.kind(), StepKind::Hierarchy | StepKind::Contract)) {
@@ -153,7 +146,7 @@ async fn check(
     if let Some(outdated) = rehearsal::check_conditions(context, job, documents).await? {
         return Ok(Some(outdated));
     }
-    let versions = job::check_against(context, documents, &mut after, machine).await?;
+    let versions = job::check_against(context, documents, &mut after).await?;
     for step in job.steps.iter_mut().filter(|step| step.kind() == StepKind::Register) {
         step.version = versions[step.document as usize].number;
     }

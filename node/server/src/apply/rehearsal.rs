@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -170,7 +169,7 @@ async fn here(
         shard.view(None).await
     };
     let view = read.map_err(|error| ApiError::of_group(error, id.0, 0))?.view;
-    if view.machine < THIRD_MACHINE {
+    if !shard.is_served() {
         return Err(ApiError::unavailable(format!("shard {id} is still being set up or upgraded; try again")));
     }
     blobs::catalogues_of(context, &view).await;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_shard::account::transfer::AccountTransferDocument;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -16,7 +15,6 @@ use tokio::time::timeout;
 
 use super::catalogue_versions::{CatalogueVersions, compiled};
 use super::job::{self, Content};
-use super::upgrade::{cluster_supports, cluster_version};
 use crate::base::error::ApiError;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::internal::StageBlobRequest;
@@ -100,13 +98,10 @@ pub(super) async fn content(
 async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let hash = hash_of(job, step)?;
     let Some(bytes) = blobs::blob_unless_lost(context, &hash).await.map_err(ApiError::unavailable)? else {
-        // Staging comes before every change. This reason frees the job's id, which older releases do not support.
+        // Staging comes before every change. This reason frees the job's id.
         let detail = "the only node with this document was removed or lost it; nothing was applied, so send \
                       the request again";
-        return Err(match cluster_supports(context, THIRD_MACHINE).await {
-            true => Refusal::new(Reason::PreconditionFailed, detail).into(),
-            false => ApiError::unavailable(blobs::NOT_REACHABLE),
-        });
+        return Err(Refusal::new(Reason::PreconditionFailed, detail).into());
     };
     let state = context.meta.state();
     let calls = state.nodes().filter(|node| node.id != context.node).map(|node| async {
@@ -161,12 +156,12 @@ async fn tell(context: &Arc<Context>, shards: &BTreeSet<u32>, commands: &[Comman
 
 /// Asks every shard whether the job's catalogues can come into force there, so that they do in all or in none.
 async fn hold(context: &Arc<Context>, job: &JobRow) -> Result<String, ApiError> {
-    let (mut versions, machine) = (CatalogueVersions::registered(context), cluster_version(context).await);
+    let mut versions = CatalogueVersions::registered(context);
     let (mut holds, mut releases) = (Vec::new(), Vec::new());
     for step in job.steps.iter().filter(|step| step.kind() == StepKind::Register) {
         let catalogue = compiled(context, &hash_of(job, step)?).await?;
         releases.push(Command::release(catalogue.name.clone(), catalogue.hash));
-        holds.push(versions.add(catalogue, machine).await?.hold);
+        holds.push(versions.add(catalogue).await?.hold);
     }
     let shards = activating_shards(job);
     let count = shards.len();

@@ -49,7 +49,7 @@ pub struct Identity {
 impl Identity {
     /// An identity for a first start.
     pub fn new(cluster: u128, node_id: u64, shards: u32, members: Vec<Member>) -> Self {
-        Self { format: formats::FIRST, cluster: format!("{cluster:032x}"), node_id, shards, members }
+        Self { format: formats::OLDEST_SERVED, cluster: format!("{cluster:032x}"), node_id, shards, members }
     }
 
     /// The cluster's id as a number.
@@ -255,7 +255,7 @@ impl DataDir {
     /// # Errors
     /// As [`DataDir::known`].
     pub fn formats(&self) -> Result<Formats, DataDirError> {
-        let written = self.known()?.map_or(formats::FIRST, |identity| identity.format);
+        let written = self.known()?.map_or(formats::OLDEST_SERVED, |identity| identity.format);
         Ok(Formats::new(self.reads, written))
     }
 

@@ -8,11 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::machine::command::Command;
 
 use super::reconciler::{Reconcile, Wake};
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::injected_bug::InjectedBug;
 use crate::peers::calls;
@@ -81,7 +79,7 @@ impl JobCleanup {
         let is_in_doubt =
             |row: &&CatalogueRow| !self.confirmed.contains(&row.hash) && !state.is_being_applied(&row.hash);
         let doubtful = Vec::from_iter(state.catalogues().iter().filter(is_in_doubt));
-        if doubtful.is_empty() || !cluster_supports(context, THIRD_MACHINE).await {
+        if doubtful.is_empty() || context.awaits_upgrade() {
             return Ok(());
         }
         let facts = shard_facts::of_all(context, "").await?;

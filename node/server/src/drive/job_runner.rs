@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use tokio::time::timeout;
 
 use super::moves::rebalancer;
 use super::reconciler::{Reconcile, Wake};
 use crate::apply::step::{self, StepResult};
-use crate::apply::upgrade::cluster_supports;
 use crate::base::config::Member;
 use crate::base::internal::ProposeRequest;
 use crate::base::internal::rpc::internal;
@@ -101,14 +99,14 @@ impl JobRunner {
         self.is_known |= is_known;
     }
 
-    /// Records this node's zone and weight, once every node can read the command.
+    /// Records this node's zone and weight.
     async fn report_topology(&self) {
         let (context, state) = (&self.context, self.context.meta.state());
         let (zone, weight) = (&context.config.zone, context.config.weight);
         // A copy of this node at another address must not overwrite the report.
         let row = state.node(context.node).filter(|row| row.address == context.address);
         let is_due = row.is_some_and(|row| state.needs_topology(row, zone, weight));
-        if !is_due || !cluster_supports(context, THIRD_MACHINE).await {
+        if !is_due {
             return;
         }
         let command = Command::SetTopology(SetTopology { node: context.node, zone: zone.clone(), weight });

@@ -11,14 +11,12 @@ use prost_reflect::{DynamicMessage, MessageDescriptor, ReflectMessage as _};
 use reckoner_sdk::proto::Form;
 use reckoner_sdk::task;
 use reckoner_sdk::trust::token::sha256;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{self, Caller};
-use crate::apply::upgrade;
 use crate::base::error::ApiError;
 use crate::contract::{fields, json_out};
 use crate::drive::moves::rebalancer;
@@ -91,20 +89,8 @@ async fn begin_with(context: &Arc<Context>, record: &str) -> Result<u64, ApiErro
 }
 
 /// Whether the customer's shard records a call when it succeeds.
-pub(super) async fn is_recorded_by_shard(context: &Context, call: &str) -> Result<bool, ApiError> {
-    if !CUSTOMER_CALLS.contains(&call) {
-        return Ok(false);
-    }
-    let local = context.shards.highest_machine();
-    if local > 0 {
-        return Ok(local >= THIRD_MACHINE);
-    }
-
-    // This node has no replicas, or is still opening them.
-    let survey = upgrade::survey(context).await;
-    let older = (survey.of_answering < THIRD_MACHINE).then_some(survey.of_answering);
-    let unknown = || ApiError::unavailable("this node cannot reach any shard yet; try again");
-    Ok(survey.certain.or(older).ok_or_else(unknown)? >= THIRD_MACHINE)
+pub(super) fn is_recorded_by_shard(call: &str) -> bool {
+    CUSTOMER_CALLS.contains(&call)
 }
 
 /// The members of a call's entry.
@@ -208,31 +194,5 @@ fn shortened(value: Value) -> Value {
             members.into()
         }
         other => other,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::local::{LocalCluster, LocalConfig};
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_node_without_replicas_leaves_the_record_to_the_shard() {
-        let config = LocalConfig { nodes: 4, shards: 1, ..LocalConfig::default() };
-        let cluster = LocalCluster::start(config).await.unwrap();
-        let contexts = || cluster.running().map(|node| node.context());
-        let begun = async {
-            while contexts().all(|context| context.shards.highest_machine() == 0) {
-                sleep(Duration::from_millis(50)).await;
-            }
-        };
-        timeout(Duration::from_secs(120), begun).await.unwrap();
-
-        let spare = contexts().find(|context| context.shards.all().is_empty()).unwrap();
-        assert!(is_recorded_by_shard(spare, "Amendments.TopUp").await.unwrap());
-        assert!(!is_recorded_by_shard(spare, "Amendments.AddAccount").await.unwrap());
-        // The next call asks no other node.
-        assert_eq!(spare.shards.highest_machine(), spare.machine);
-        cluster.stop().await;
     }
 }

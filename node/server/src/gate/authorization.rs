@@ -8,7 +8,6 @@ use reckoner_intake::packing::RoutedRecord;
 use reckoner_intake::records::Records;
 use reckoner_sdk::batch::buffer::RecordBuffer;
 use reckoner_sdk::proto::{AuthorizeReply, AuthorizeRequest, Role};
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{AccountId, check_name};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
@@ -38,11 +37,6 @@ pub async fn authorize(
     (records, buffer, bytes): (&mut dyn Records, RecordBuffer, usize),
 ) -> Result<AuthorizeReply, ApiError> {
     check(request, records.count())?;
-    if (1..THIRD_MACHINE).contains(&context.shards.highest_machine()) {
-        return Err(ApiError::unavailable(
-            "authorizations need every node to run this release; finish the upgrade first",
-        ));
-    }
     let weight = records.count().max(1) as u32;
     caller.take_records(weight)?;
     let _permit = context.admission_of_rows.admit(weight, bytes, None)?;

@@ -31,7 +31,7 @@ use crate::base::session_link::{self, SessionLink};
 use crate::base::tls::Proof;
 use crate::contract::calls::Call;
 use crate::peers::calls;
-use crate::routing::context::Context;
+use crate::routing::context::{AWAITS_UPGRADE, Context};
 use crate::tables::access::TOKENS_MAX;
 
 /// Unknown tokens that are looked into, a second and address. Known ones never wait for this.
@@ -45,6 +45,9 @@ const LATEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The calls of a token that is restricted to services. Others would show it the buyers and prices of other sellers.
 const OPEN_TO_SELLERS: [&str; 4] = ["Usage.PushRows", "Usage.OpenProducer", "Access.WhoAmI", "Cluster.Routes"];
+
+/// The calls with which an operator finds out why a node with the data of an old release does not serve.
+const OPEN_BEFORE_UPGRADE: [&str; 2] = ["Cluster.Routes", "Cluster.Status"];
 
 /// One for each node.
 pub struct Gate {
@@ -69,6 +72,9 @@ impl Gate {
     pub async fn enter(&self, peer: &Peer, headers: &HeaderMap, call: &Call) -> Result<Caller, ApiError> {
         let caller = self.identify(peer, headers, &call.name).await?;
         self.noting(&caller, call, check_rule(&caller, call))?;
+        if self.context.awaits_upgrade() && !OPEN_BEFORE_UPGRADE.contains(&call.name.as_str()) {
+            return Err(ApiError::unavailable(AWAITS_UPGRADE));
+        }
         Ok(caller)
     }
 
@@ -116,7 +122,7 @@ impl Gate {
         request: &DynamicMessage,
         encoded: Option<&[u8]>,
     ) -> Result<ResultRecorder, ApiError> {
-        if !audit::is_recorded_by_shard(&self.context, &call.name).await? {
+        if !audit::is_recorded_by_shard(&call.name) {
             let entry = self.admit(caller, call, request, encoded).await?;
             return Ok(ResultRecorder::new(&self.context, caller, call, entry));
         }

@@ -7,12 +7,10 @@ use bytes::Bytes;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_sdk::proto::Form;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use super::problem::Problem;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::contract::calls::Call;
 use crate::contract::fields;
@@ -73,10 +71,6 @@ impl KeyedRequest {
             return Err(
                 ApiError::invalid(format!("{HEADER}: use at most {KEY_BYTES_MAX} bytes, such as a UUID")).into()
             );
-        }
-        // Until the upgrade is complete, the header is ignored as in earlier releases.
-        if !cluster_supports(context, THIRD_MACHINE).await {
-            return Ok(None);
         }
 
         // Only a caller with the same name and permissions gets the reply.

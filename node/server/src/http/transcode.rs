@@ -27,7 +27,6 @@ use super::forward;
 use super::idempotency::{self, KeyedRequest};
 use super::paging::Page;
 use super::problem::Problem;
-use crate::apply::upgrade::check_if_match_supported;
 use crate::contract::calls::{CALLS, Call, Route};
 use crate::contract::fields::{self, Field, Shape};
 use crate::contract::json_in::{self, Faults};
@@ -70,7 +69,6 @@ pub async fn answer(
     }
     let caller = &mut caller.with_if_match(&parts.headers)?;
     caller.has_generated_key = generate_key(call, &mut request);
-    check_if_match_supported(context, caller.if_match()).await?;
     let mut recorder = gate.admit_call(caller, call, &request, None).await?;
 
     if call.method.is_server_streaming() {

@@ -13,7 +13,7 @@ use reckoner_raft::store::engine::EngineJournal;
 use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::Journal as _;
 use reckoner_raft::types::{GroupId, NodeId};
-use reckoner_shard::machine::state::MACHINE_VERSION;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use serde::Serialize;
 
 use crate::base::clock::{Clock as _, SystemClock};

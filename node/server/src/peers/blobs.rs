@@ -19,7 +19,7 @@ use crate::store::content::Hash;
 /// Ends the error of a node that lacks a document. Its status code is also that of a node that cannot be reached.
 pub(crate) const NOT_STORED: &str = "is not stored on this node; try another node";
 
-pub(crate) const NOT_REACHABLE: &str = "no reachable node has the document";
+const NOT_REACHABLE: &str = "no reachable node has the document";
 
 /// Makes sure that the catalogue under `hash` is compiled here, from this node's disk or a peer's.
 pub async fn catalogue(resources: &Arc<Resources>, hash: &Hash) -> Result<(), String> {

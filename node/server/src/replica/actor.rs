@@ -17,8 +17,8 @@ use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Hal
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::rules::FIRST_MACHINE;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 use reckoner_shard::machine::apply;
 use reckoner_shard::machine::command::{self, Command, Effect, UndonePart};
 use reckoner_shard::machine::encoding::codec::{self, Entry};

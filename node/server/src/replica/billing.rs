@@ -14,6 +14,7 @@ use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::annual::year_terms::YearTerms;
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::input::FoldError;
 use reckoner_shard::billing::invoicing::cycle::{Cycles, Late, Status, post};
 use reckoner_shard::billing::invoicing::kind::{Cause, Kind};
 use reckoner_shard::billing::sales::Sale;
@@ -339,13 +340,14 @@ pub fn gather(
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold, cause, voided })
 }
 
-/// What of a bill is paid back, put beside it; no body where nothing is left of the bill.
+/// What of a bill is paid back, put beside it; no body where nothing is left of the bill. The inner error is
+/// final.
 pub fn refunded(
     resources: &Resources,
     view: &View,
     root: &AccountId,
     cycle: CycleId,
-) -> Result<Option<BillBody>, FoldUnavailable> {
+) -> Result<Result<Option<BillBody>, FoldError>, FoldUnavailable> {
     let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
     let found = match cycles.run.as_ref().map(|run| (&run.cause, run.inputs.machine)) {
         Some((Cause::Refund(asked), machine)) => cycles.refund_of(cycle, asked).map(|bills| (asked, machine, bills)),

@@ -372,7 +372,10 @@ fn fold(
     let cause = view.run_of(root, cycle).map(|run| run.cause);
     // What bodies are made of is let go before they are written: of a large customer each is gigabytes.
     let (bodies, unpriced, claimed): (Vec<BillBody>, _, _) = if matches!(cause, Some(Cause::Refund(_))) {
-        (billing::refunded(resources, view, root, cycle)?.into_iter().collect(), None, None)
+        match billing::refunded(resources, view, root, cycle)? {
+            Ok(note) => (Vec::from_iter(note), None, None),
+            Err(why) => return Ok(Arc::new(failed(task, why.to_string()))),
+        }
     } else {
         let mut source = billing::gather(resources, view, root, cycle, FoldScope::Due)?;
         match computed(|| source.documents()) {

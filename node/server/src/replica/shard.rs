@@ -9,13 +9,11 @@ use arc_swap::ArcSwap;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::{AppliedProposal, Group, Role, Status};
 use reckoner_raft::machine::Position;
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::rules::is_served;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
-use reckoner_shard::books::action::{PayerAction, SlotAction};
-use reckoner_shard::books::notify::watch::WatchRule;
 use reckoner_shard::machine::admissible::{self, Proposer};
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome, UsageNotes};
 use reckoner_shard::machine::encoding::codec;
@@ -127,6 +125,12 @@ impl Shard {
         self.parts.machine_version.load(Ordering::Relaxed)
     }
 
+    /// Whether that version is new enough for usage and commands. A test's imitation of an old release serves its own.
+    pub fn is_served(&self) -> bool {
+        let version = self.machine_version();
+        is_served(version) || version == self.parts.resources.machine
+    }
+
     /// The catalogue versions that are held here, by hash.
     #[doc(hidden)]
     pub fn holds(&self) -> Arc<BTreeMap<Hash, PendingCatalogue>> {
@@ -223,14 +227,24 @@ impl Shard {
         self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
     }
 
-    /// The same with the leader's notes, once the shard has machine version 2.
+    /// The same with the leader's notes.
     pub async fn push_noted(&self, notes: &UsageNotes, batch: &[u8]) -> Result<AppliedProposal, Error> {
         let (stamp, generation) = (self.usage_stamp().await?, self.parts.resources.draws.generation());
         let entry = codec::encode_noted_usage_entry(stamp, generation, notes, batch);
         self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
     }
 
+    /// Nothing is proposed under the rules of a release before 0.3.0, except the upgrade.
+    fn check_served(&self) -> Result<(), Error> {
+        if self.leads() && !self.is_served() {
+            let reason = format!("shard {} is still being set up or upgraded; try again", self.id());
+            return Err(Error::Unavailable { reason });
+        }
+        Ok(())
+    }
+
     async fn usage_stamp(&self) -> Result<Timestamp, Error> {
+        self.check_served()?;
         let reading = match self.reading() {
             // A clock jumped: usage waits no longer than it takes to ask.
             None if self.leads() => self.reading_closely().await,
@@ -275,31 +289,8 @@ impl Shard {
             return Ok(Err(refusal));
         }
 
-        // A replica of an older release would halt at a command that it cannot decode.
-        let is_newer = |command: &Command| match command {
-            Command::Books(books) if !books.is_of_first_machine() => self.machine_version() < SECOND_MACHINE,
-            Command::Books(books)
-                if matches!(
-                    books.action,
-                    SlotAction::Watch { rule: Some(WatchRule::LowBalance { .. }), .. }
-                        | SlotAction::SubscriptionEvents { .. }
-                        | SlotAction::Payer { action: PayerAction::Dated(..), .. }
-                        | SlotAction::OfPayment { action: PayerAction::Dated(..), .. }
-                ) =>
-            {
-                self.machine_version() < THIRD_MACHINE
-            }
-            Command::IfMatch { .. }
-            | Command::Audited { .. }
-            | Command::ChangeCustomer(_)
-            | Command::ChangeHolds(_)
-            | Command::Archive(_)
-            | Command::CreateCustomer { .. } => self.machine_version() < THIRD_MACHINE,
-            _ => false,
-        };
-        if commands.iter().any(is_newer) {
-            let reason = "this request needs every node to run this release; finish the upgrade first".to_owned();
-            return Err(Error::Unavailable { reason });
+        if !commands.iter().any(|command| matches!(command, Command::UpgradeStateMachine { .. })) {
+            self.check_served()?;
         }
 
         // An entry that names a catalogue waits until it is compiled here: it must be one that can be had.

@@ -7,9 +7,11 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
+use reckoner_raft::formats;
 use reckoner_raft::group::Group;
 use reckoner_sdk::grpc::service::LocalServices;
 use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::rules::is_served;
 use reckoner_shard::machine::authorization::call::AuthorizationCall;
 use reckoner_shard::machine::query::View;
 use tokio::sync::Notify;
@@ -22,6 +24,10 @@ use crate::peers::resources::Resources;
 use crate::replica::authorization::rounds::{Answer, RoundQueues};
 use crate::replica::registry::ReplicaRegistry;
 use crate::replica::shard::Shard;
+
+/// Why a node does not serve while [`Context::awaits_upgrade`].
+pub(crate) const AWAITS_UPGRADE: &str = "the data is from a release before 0.3.0, and is upgraded once every node runs \
+    this release and responds; start all nodes with this binary";
 
 /// A node's resources and shards. It stands wherever resources alone are asked for.
 pub struct Context {
@@ -46,6 +52,12 @@ impl Deref for Context {
 }
 
 impl Context {
+    /// Whether another node may still run a release before 0.3.0, which could not read this node's commands. Either a
+    /// storage format or a machine version proves the opposite.
+    pub(crate) fn awaits_upgrade(&self) -> bool {
+        self.host.formats().written() < formats::OLDEST_SERVED && !is_served(self.shards.highest_machine())
+    }
+
     /// Everybody who votes in a shard of this node.
     pub fn voters(&self) -> BTreeSet<u64> {
         let mut voters = BTreeSet::new();

@@ -93,7 +93,7 @@ pub struct Row {
     pub catalogue: Option<Box<Version>>,
     /// The default without details.
     pub calendar: Calendar,
-    /// See [`State::exact_ids_from`]. `None` without details, and from a node of an older release.
+    /// See [`State::exact_ids_from`]. `None` without details.
     pub(crate) exact_ids_from: Option<Timestamp>,
 }
 

@@ -18,7 +18,7 @@ use reckoner_raft::store::snapshot::SnapshotStore;
 use reckoner_raft::timings::Limits;
 use reckoner_sdk::routes::Connector;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::machine::state::MACHINE_VERSION;
+use reckoner_shard::base::rules::MACHINE_VERSION;
 
 use crate::base::clock::{Clock, SystemClock};
 use crate::base::datadir::{DataDir, DataDirError};

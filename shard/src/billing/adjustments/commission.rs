@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -32,7 +31,9 @@ const CHARGED: &str = "charged";
 
 /// Whether a cycle's bills can have commission at all.
 pub(in crate::billing) fn has_commission(input: &FoldInput<'_>, used: &[PricedSeries<'_>]) -> bool {
-    input.machine >= THIRD_MACHINE && used.iter().any(is_commission) && input.catalogue.proceeds_skus().next().is_some()
+    input.rules.returns_charged_commission
+        && used.iter().any(is_commission)
+        && input.catalogue.proceeds_skus().next().is_some()
 }
 
 fn is_commission(used: &PricedSeries<'_>) -> bool {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::base::id::Currency;
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::body::bill::{BalanceChange, BillBody, FIRST_MACHINE, Line, LineKind, Source};
+use crate::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::cycle::post;
 use crate::contract::balance::BalanceKind::{
@@ -47,7 +47,7 @@ pub(in crate::billing) fn post_liabilities(
     others: &[&Balances],
     voided: &[BillBody],
 ) -> Option<()> {
-    let current = documents.iter().chain(voided).filter(|body| body.machine > FIRST_MACHINE);
+    let current = documents.iter().chain(voided).filter(|body| body.rules().posts_liabilities);
     let clauses: BTreeSet<Arc<str>> = current.flat_map(changed_prepayments).cloned().collect();
     let mut posted = Balances::new();
     for (key, amount) in others.iter().copied().chain([before]).flatten().filter(|(key, _)| key.period.is_none()) {

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use super::return_rounding::{ReturnRounding, included_rate};
 use super::returned::{PaidTax, ReturnedCharge};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -130,7 +129,7 @@ pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, input: &FoldInput<
     let (returned, exchange) = (draft.returned.clone(), exchange_of(input, draft.payer));
     for credit @ ReturnedCharge { service, taxes, .. } in &returned {
         // A share of zero is left by a rate that a further bill has replaced. Machine version 2 printed it.
-        for tax in taxes.iter().filter(|tax| !tax.share.is_zero() || input.machine < THIRD_MACHINE) {
+        for tax in taxes.iter().filter(|tax| !tax.share.is_zero() || !input.rules.has_open_items()) {
             bases.entry((tax.clone(), service, included_rate(taxes))).or_default().push(credit);
         }
     }

@@ -9,7 +9,7 @@ use crate::base::id::{AccountId, ClauseId, PriceId, SkuId};
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::{Period, Timestamp};
 use crate::base::wide::{Rounding, multiply_divide};
-use crate::billing::body::bill::{FIRST_MACHINE, Source};
+use crate::billing::body::bill::Source;
 use crate::billing::draft::{Draft, PercentageOfItem, Terms};
 use crate::billing::input::FoldInput;
 use crate::billing::rating::attribute::prorata;
@@ -128,7 +128,7 @@ impl<'a> PaymentNotes<'a> {
         match stage {
             Stage::CreditsBefore | Stage::CreditsAfter => Some(BalanceKey::new(BalanceKind::Credit, id.as_str())),
             Stage::Prepayment => Some(BalanceKey::new(BalanceKind::Prepayment, id.as_str())),
-            _ if self.input.machine == FIRST_MACHINE => None,
+            _ if !self.input.rules.refills_funders => None,
             _ => funder_balance(self.terms?.contract.clauses.iter().find(|clause| clause.id == *id)?, payer),
         }
     }

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use super::returned::Successor;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
+use crate::base::rules::Rules;
 use crate::billing::body::bill::BillBody;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::kind::Refund;
@@ -19,26 +19,27 @@ use crate::pricing::fee::FeePart;
 
 pub use super::already_refunded::ALREADY_REFUNDED;
 pub use crate::billing::open_items::selection::{LineError, check_line, check_service};
-pub use crate::billing::v2::further_bill::after_refunds;
-pub(super) use crate::billing::v2::set_off::set_off_shared;
-
-/// [`refund_under`] the machine version of the refunded bill.
-pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: &Refund) -> Option<BillBody> {
-    refund_under(billed.machine, billed, others, posted, asked)
-}
 
 /// The credit note for a bill, in its currency and limited to its open charges. `others` are the payer's other
 /// documents of the cycle, oldest first, and `posted` has the postings of all documents. `None` if nothing is open.
+///
+/// # Errors
+/// An amount is too large to be allocated to charges.
 pub fn refund_under(
     machine: u32,
     billed: &BillBody,
     others: &[BillBody],
     posted: &Balances,
     asked: &Refund,
-) -> Option<BillBody> {
-    // Amounts too large to be allocated get the older limit, which needs only the payables.
-    let current = (machine >= THIRD_MACHINE).then(|| credit_note::issue(machine, billed, others, posted, asked));
-    current.flatten().unwrap_or_else(|| v2::credit_note::refund_under(machine, billed, others, posted, asked))
+) -> Result<Option<BillBody>, FoldError> {
+    let by_total = || Some(v2::credit_note::refund_under(machine, billed, others, posted, asked));
+    let by_charge = || credit_note::issue(machine, billed, others, posted, asked);
+    let note = match Rules::of(machine) {
+        rules if !rules.has_open_items() => by_total(),
+        rules if rules.limits_overflow_by_total => by_charge().or_else(by_total),
+        _ => by_charge(),
+    };
+    note.ok_or_else(|| FoldError::TooLargeToCredit { payer: billed.payer.clone() })
 }
 
 /// Applies the credit notes of a cycle to its new `bills`. `earlier` are the cycle's documents that stay valid, and
@@ -47,7 +48,7 @@ pub(crate) fn limit_bills<'v>(
     input: &FoldInput<'_>,
     bills: &mut [BillBody],
     (earlier, voided): (&[BillBody], &'v [BillBody]),
-    rules: u32,
+    rules: Rules,
 ) -> Result<Vec<ReissuedNote<'v>>, FoldError> {
     let mut reissued = Vec::new();
     if !bills.iter().chain(earlier).chain(voided).any(credits::has_credits) {
@@ -58,14 +59,23 @@ pub(crate) fn limit_bills<'v>(
     for bill in bills {
         let earlier = by_payer.remove(&bill.payer).unwrap_or_default();
         let voided = Vec::from_iter(voided.iter().filter(|body| body.payer == bill.payer));
-        if let Some(difference) = bill.difference.as_mut().filter(|_| rules > bill.machine) {
-            difference.credit_rules = Some(rules);
+        if rules != bill.rules()
+            && let Some(difference) = &mut bill.difference
+        {
+            difference.credit_rules = Some(rules.machine);
         }
-        match (rules >= THIRD_MACHINE).then(|| limit_bill(input, bill, &earlier, &voided)).flatten() {
-            Some(notes) => reissued.extend(notes),
-            None => v2::further_bill::limit(bill, &earlier, input.catalogue)
-                .ok_or_else(|| FoldError::Overflow { what: format!("the amount due from payer {}", bill.payer) })?,
+        if rules.has_open_items() {
+            match limit_bill(input, bill, &earlier, &voided) {
+                Some(notes) => {
+                    reissued.extend(notes);
+                    continue;
+                }
+                None if rules.limits_overflow_by_total => {}
+                None => return Err(FoldError::TooLargeToCredit { payer: bill.payer.clone() }),
+            }
         }
+        v2::further_bill::limit(bill, &earlier, input.catalogue)
+            .ok_or_else(|| FoldError::Overflow { what: format!("the amount due from payer {}", bill.payer) })?;
     }
     Ok(reissued)
 }
@@ -77,5 +87,5 @@ pub(in crate::billing) fn successor(
     returned: &FeePart,
     credit: (&AccountId, Money),
 ) -> Option<Successor> {
-    (input.machine < THIRD_MACHINE).then(|| v2::successor::successor(input, of_plan, returned, credit)).flatten()
+    (!input.rules.has_open_items()).then(|| v2::successor::successor(input, of_plan, returned, credit)).flatten()
 }

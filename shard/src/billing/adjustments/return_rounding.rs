@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use super::returned::{PaidTax, ReturnedCharge};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::Currency;
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -58,7 +57,7 @@ impl<'r> ReturnRounding<'r> {
         if let Some(exchange) = exchange {
             (rule.decimals, currency) = (exchange.decimals, exchange.to);
         }
-        (input.machine >= THIRD_MACHINE).then_some(ReturnRounding { input, exchange, rule, currency })
+        (input.rules.has_open_items()).then_some(ReturnRounding { input, exchange, rule, currency })
     }
 
     /// Divides the `amount` of a tax line, which is not above zero, among the `credits` that it is due on.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::annual_tiers::owner;
 use super::year_ladders::year_of_fold;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity};
 use crate::base::time::Period;
@@ -26,7 +25,7 @@ use crate::pricing::order::Stage;
 
 impl<'a> Terms<'a> {
     fn has_annual_prices(&self) -> bool {
-        self.input.machine >= THIRD_MACHINE && self.catalogue.yearly_prices().next().is_some()
+        self.input.rules.reprices_months_with_terms && self.catalogue.yearly_prices().next().is_some()
     }
 
     fn annual_volume_price(&self, draft: &Draft<'_>, item: usize) -> Option<&'a Price> {

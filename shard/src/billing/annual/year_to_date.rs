@@ -2,7 +2,6 @@
 //! That difference is a part of what usage costs, so later percentages, ladders and commitments count it like usage.
 
 use crate::base::money::{Money, Rate};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::clauses::derived::{DerivedLine, derived, overflow};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
@@ -28,7 +27,7 @@ impl<'a> Terms<'a> {
         }
         let own = group.first().filter(|_| per == Per::Payer).map(|index| drafts[*index].payer);
         let payer = own.unwrap_or_else(|| self.payer_of(None));
-        let funding = match amount < Money::ZERO && self.input.machine > FIRST_MACHINE {
+        let funding = match amount < Money::ZERO && self.input.rules.refills_funders {
             true => Some(self.funding_of_returns(clause, group, drafts).ok_or_else(|| overflow(clause))?),
             false => None,
         };

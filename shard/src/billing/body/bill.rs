@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, print_scaled};
 use crate::base::refusal::Refusal;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{Posting, post};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -20,9 +21,6 @@ use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
 use crate::pricing::shared_terms::SharedTerms;
 use crate::usage::series::SeriesKey;
-
-/// The first version of the machine's behaviour.
-pub const FIRST_MACHINE: u32 = 1;
 
 /// The start of the clause ids on a one-off invoice.
 pub(crate) const ONE_OFF_PREFIX: &str = "one-off-";
@@ -44,7 +42,7 @@ pub struct BillBody {
     pub until: Option<Timestamp>,
     pub catalogue: CatalogueVersion,
     pub contract: Option<ContractVersion>,
-    /// Version of the machine's behaviour that made it, from [`FIRST_MACHINE`] on.
+    /// The machine version that made it.
     pub machine: u32,
     /// The order used.
     pub stages: Vec<Stage>,
@@ -447,9 +445,14 @@ impl BillBody {
         self.refund.is_some() && self.difference.is_some()
     }
 
-    /// The machine version whose rules applied credit notes to this document.
-    pub fn credit_rules(&self) -> u32 {
-        self.difference.as_ref().and_then(|difference| difference.credit_rules).unwrap_or(self.machine)
+    /// The rules that it was rated by.
+    pub fn rules(&self) -> Rules {
+        Rules::of(self.machine)
+    }
+
+    /// The rules that applied credit notes to it. A correction of an old cycle can have newer ones than its rating.
+    pub fn credit_rules(&self) -> Rules {
+        Rules::of(self.difference.as_ref().and_then(|difference| difference.credit_rules).unwrap_or(self.machine))
     }
 
     /// The currency of lines and exact total.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::bill::{
-    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
-    PoolSlice, PricePart, RefundedBill, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
+    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, PoolSlice,
+    PricePart, RefundedBill, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
 };
 use super::wire::{self, ATTRIBUTE_KEY, narrow, stage_of};
 use crate::base::formats;
@@ -13,6 +13,7 @@ use crate::base::location::Location;
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::packed::Unpacker;
 use crate::base::residence::Residence;
+use crate::base::rules::machine_from_wire;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::currency::Exchange;
 use crate::contract::shared::basis::TermsBasis;
@@ -123,7 +124,7 @@ impl Reader<'_> {
                 hash: hash(&wire.catalogue.hash)?,
             },
             contract,
-            machine: wire.machine.max(FIRST_MACHINE),
+            machine: machine_from_wire(wire.machine),
             stages: wire.stages.iter().map(|number| stage(*number)).collect::<Result<_, _>>()?,
             difference,
             refund,

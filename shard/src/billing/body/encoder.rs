@@ -2,7 +2,7 @@
 
 use prost::encoding::{message, sint64};
 
-use super::bill::{BalanceChange, BillBody, FIRST_MACHINE, SharedPool, Source, UnpricedReason, UnpricedUsage};
+use super::bill::{BalanceChange, BillBody, SharedPool, Source, UnpricedReason, UnpricedUsage};
 use super::field_numbers::{self as fields, body};
 use super::layout::Layouts;
 use super::recognizer::Recognizer;
@@ -12,6 +12,7 @@ use super::wire::{self, BODY_FORMAT, Figures, stage_number, wide};
 use super::wire_values::{put_tier, put_wide, tier};
 use crate::base::packed::Unpacker;
 use crate::base::protobuf::{Fields as _, LongFields as _};
+use crate::base::rules::machine_to_wire;
 use crate::base::time::CycleId;
 
 /// Room for a slice of a pool: a tier and three numbers of 128 bits.
@@ -148,7 +149,7 @@ impl RareFields<'_> {
             };
             message::encode(body::REFUND, &refund, out);
         }
-        out.scalar(body::MACHINE, if bill.machine == FIRST_MACHINE { 0 } else { bill.machine });
+        out.scalar(body::MACHINE, machine_to_wire(bill.machine));
         bill.until.into_iter().for_each(|until| sint64::encode(body::UNTIL, &until.0, out));
         if !bill.already_refunded.is_zero() {
             put_wide(out, body::ALREADY_REFUNDED, wide(bill.already_refunded.0));

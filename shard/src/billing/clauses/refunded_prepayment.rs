@@ -4,16 +4,15 @@
 //! not become spendable. It pays only for usage that a further correction adds to the same cycle. A **refill**, the
 //! amount that a proration credit or a rebate returns to the prepayment, reverses usage too.
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, checked_sum};
-use crate::billing::body::bill::FIRST_MACHINE;
+use crate::base::rules::CreditRules;
 use crate::billing::draft::{Draft, Terms};
 use crate::contract::balance::BalanceKey;
 
 impl Terms<'_> {
     /// The cycle's refill. Older machine versions count only that of its earlier bills. `None` on overflow.
     pub(super) fn refill_of(&self, balance: &BalanceKey, drafts: &[Draft<'_>]) -> Option<Money> {
-        if self.input.machine < THIRD_MACHINE {
+        if !self.input.rules.has_open_items() {
             return self.restored(balance);
         }
         let is_funded = |key: &BalanceKey| key.paid().is_some_and(|(_, funder)| funder.as_ref() == Some(balance));
@@ -32,9 +31,9 @@ impl Terms<'_> {
         refill: Money,
     ) -> Option<Money> {
         let elsewhere = self.used_of(balance).checked_add(self.used_later(balance))?;
-        let lost = match self.input.machine {
-            FIRST_MACHINE => self.lost(purchase, elsewhere, Money::ZERO)?,
-            ..THIRD_MACHINE => self.lost(purchase, elsewhere.max(self.posted_to(balance)?), Money::ZERO)?,
+        let lost = match self.input.rules.credits {
+            CreditRules::AverageTax => self.lost(purchase, elsewhere, Money::ZERO)?,
+            CreditRules::CycleTotal => self.lost(purchase, elsewhere.max(self.posted_to(balance)?), Money::ZERO)?,
             // A cycle cannot draw its own refill or a later one anyway, so their loss must not count a second time.
             _ => self
                 .lost(purchase, self.posted_to(balance)?, self.restored(balance)?.checked_sub(refill)?)?
@@ -63,17 +62,19 @@ impl Terms<'_> {
         let revoked = self.restored(balance)?.checked_sub(refill)?;
         let lost = self.lost(purchase, used, revoked)?;
         let increase = drawn.checked_sub(self.posted_in_cycle(balance))?.checked_sub(self.restored(balance)?)?;
-        let newly_reversed = match self.input.machine {
-            FIRST_MACHINE => Money::ZERO,
+        let newly_reversed = match self.input.rules.credits {
+            CreditRules::AverageTax => Money::ZERO,
             _ if increase < Money::ZERO => {
                 self.lost(purchase, used.checked_add(increase)?, revoked)?.checked_sub(lost)?
             }
             _ => -increase.min(self.posted_in_cycle(&reversed)).min(lost),
         };
         let unposted = lost.checked_sub(self.posted_to(&forfeited)?)?;
-        let newly_forfeited = match self.input.machine {
+        let newly_forfeited = match self.input.rules.credits {
             _ if drawn.is_zero() => unposted.min(Money::ZERO),
-            ..THIRD_MACHINE => unposted.checked_add(newly_reversed.min(Money::ZERO))?,
+            CreditRules::AverageTax | CreditRules::CycleTotal => {
+                unposted.checked_add(newly_reversed.min(Money::ZERO))?
+            }
             _ => unposted.checked_add(newly_reversed)?,
         };
 

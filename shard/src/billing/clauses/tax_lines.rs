@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::base::id::ClauseId;
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
-use crate::billing::body::bill::{FIRST_MACHINE, Line, Source};
+use crate::billing::body::bill::{Line, Source};
 use crate::billing::input::FoldInput;
 use crate::billing::invoicing::purchase_rounding::Invoiced;
 use crate::billing::rating::precision::{RELIABLE_DECIMALS, is_fraction};
@@ -35,7 +35,7 @@ pub(in crate::billing) struct TaxLines {
 
 impl TaxLines {
     pub fn new(input: &FoldInput<'_>, exchange: Option<Exchange>) -> TaxLines {
-        let (rule, is_current) = (input.catalogue.rounding, input.machine > FIRST_MACHINE);
+        let (rule, is_current) = (input.catalogue.rounding, input.rules.itemizes_taxes);
         let exchange = exchange.filter(|_| is_current);
         let converted = exchange.map(|own| (RoundingRule { decimals: own.decimals, ..rule }, own.rate));
         let converted = converted
@@ -132,7 +132,7 @@ pub(in crate::billing) fn converted_payable(
     exchange: &Exchange,
     (total, lines): (Money, &[Line]),
 ) -> Option<Money> {
-    let is_apart = |line: &&Line| line.stage == Stage::Tax && input.machine > FIRST_MACHINE;
+    let is_apart = |line: &&Line| line.stage == Stage::Tax && input.rules.itemizes_taxes;
     let taxes = || lines.iter().filter(is_apart).map(|line| line.amount);
     let mut payable = exchange.payable(total.checked_sub(checked_sum(taxes())?)?, input.catalogue.rounding.mode)?.0;
     for tax in taxes() {

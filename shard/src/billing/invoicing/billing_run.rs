@@ -13,8 +13,8 @@ use super::kind::Cause;
 use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, Period, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::sellers::COMMISSION;
 
@@ -68,7 +68,7 @@ impl Cycles {
         let last = match run.cause {
             Cause::Purchases => self.open.next(),
             Cause::Refund(_) | Cause::Void(_) | Cause::OneOff(_) | Cause::TopUp
-                if run.inputs.machine > FIRST_MACHINE =>
+                if supports(run.inputs.machine, Feature::VoidsAndOneOffs) =>
             {
                 CycleId::LAST
             }

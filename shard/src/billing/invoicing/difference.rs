@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ClauseId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::billing::adjustments::liability::with_liabilities;
 use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{
-    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
-    Source, Tier, UnpricedReason, UnpricedUsage, drawn,
+    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, Source, Tier,
+    UnpricedReason, UnpricedUsage, drawn,
 };
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{FoldError, FoldInput};
@@ -25,8 +25,6 @@ use crate::contract::balance::BalanceKind;
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
 use crate::usage::series::SeriesKey;
-
-pub use crate::billing::adjustments::refund::after_refunds;
 
 /// What makes lines of several bills the same charge.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -138,11 +136,11 @@ impl<'a> Sums<'a> {
     }
 
     /// The charges that changed as lines, with their items. Lines, items and slices get new numbers.
-    fn into_lines(self, stages: &[Stage], machine: u32) -> (Vec<Item>, Vec<Line>) {
+    fn into_lines(self, stages: &[Stage], rules: Rules) -> (Vec<Item>, Vec<Line>) {
         // Stable: within a stage the new bill's order, then what only earlier bills had.
         let has_changed = |at: &usize| {
             let ChargeSum { line, numbers: sum, .. } = &self.charges[*at];
-            let has_tax_base = line.stage == Stage::Tax && !sum.base.is_zero() && machine > FIRST_MACHINE;
+            let has_tax_base = line.stage == Stage::Tax && !sum.base.is_zero() && rules.itemizes_taxes;
             !sum.amount.is_zero() || has_tax_base || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
         };
         let mut order: Vec<usize> = (0..self.charges.len()).filter(has_changed).collect();
@@ -207,7 +205,7 @@ pub(crate) fn further_with_hashes(
     (earlier, hash_of): (&[BillBody], HashOf<'_>),
 ) -> Result<Vec<BillBody>, FoldError> {
     let mut bills = differences(input, bodies, (earlier, hash_of))?;
-    limit_bills(input, &mut bills, (earlier, &[]), input.machine)?;
+    limit_bills(input, &mut bills, (earlier, &[]), input.rules)?;
     with_liabilities(input, bills, &[])
 }
 
@@ -261,7 +259,7 @@ pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
     }
     let cycle = input.cycle;
     let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
-    let of_cycle = billed.iter().filter(|body| body.cycle == cycle && input.machine >= THIRD_MACHINE);
+    let of_cycle = billed.iter().filter(|body| body.cycle == cycle && input.rules.has_open_items());
     FoldInput { settled, drawn, credited: credited_amounts(of_cycle), ..input }
 }
 
@@ -289,7 +287,7 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
             hash: catalogue.hash,
         },
         contract: contract.map(ContractVersion::of),
-        machine: input.machine,
+        machine: input.rules.machine,
         stages: contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages).clone(),
         difference: None,
         refund: None,
@@ -328,8 +326,8 @@ fn subtract(
             return Err(FoldError::OtherCurrency { payer: now.payer.clone() });
         }
     }
-    let (mut items, mut lines) = sums.into_lines(&now.stages, now.machine);
-    if now.machine >= THIRD_MACHINE && payable.is_zero() && only_rounds_purchases(&lines, earlier) {
+    let (mut items, mut lines) = sums.into_lines(&now.stages, now.rules());
+    if now.rules().invoices_top_ups_singly && payable.is_zero() && only_rounds_purchases(&lines, earlier) {
         (items, lines, total) = Default::default();
     }
 

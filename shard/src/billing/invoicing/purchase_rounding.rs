@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, checked_sum};
 use crate::billing::body::bill::{BalanceChange, BillBody, Line, Source};
@@ -49,7 +48,7 @@ fn keys(
 /// Adds the postings to an `invoice`, if it sells nothing but prepayments.
 pub(super) fn post_rounding(input: &FoldInput<'_>, invoice: &mut BillBody) -> Option<()> {
     let of_stage = |stage| invoice.lines.iter().filter(move |line| line.stage == stage);
-    if input.machine < THIRD_MACHINE || of_stage(Stage::Usage).next().is_some() {
+    if !input.rules.invoices_top_ups_singly || of_stage(Stage::Usage).next().is_some() {
         return Some(());
     }
     let (terms, mut postings) = ((&invoice.payer, invoice.exchange.as_ref()), BTreeMap::new());

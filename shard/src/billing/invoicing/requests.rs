@@ -2,10 +2,10 @@
 
 use super::cycle::{BillingRun, Cycles, Inputs, IssuedBill};
 use super::kind::{Cause, Kind, OneOff, REFUND_TEXT_MAX, Refund, Void};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, SCALE};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::base::wide::power_of_ten;
 use crate::billing::body::bill::bill_number;
@@ -121,7 +121,7 @@ impl Cycles {
             .related_documents(cycle, (run, bill))
             .into_iter()
             .partition(|(run, other)| other.kind(*run) == Kind::Refund);
-        if let Some((_, refund)) = notes.first().filter(|_| machine < THIRD_MACHINE) {
+        if let Some((_, refund)) = notes.first().filter(|_| !Rules::of(machine).has_open_items()) {
             let detail = format!(
                 "{} cannot be voided, because credit note {} has already reversed charges of {cycle}; credit the rest \
                  with 'bills refund', and bill the right amount with 'bills create'",

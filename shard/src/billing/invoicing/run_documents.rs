@@ -5,8 +5,8 @@ use super::choose::purchases;
 use super::cycle::post;
 use super::difference::{after, differences, further, hash_of, is_issued};
 use super::kind::{Kind, Void};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::Money;
+use crate::base::rules::Rules;
 use crate::billing::adjustments::liability::with_liabilities;
 use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{BillBody, Line, Source, drawn};
@@ -27,7 +27,7 @@ pub(crate) struct RatingRun<'a> {
     /// The request and the cancelled documents, if the run is a void.
     pub void: Option<(&'a Void, &'a [BillBody])>,
     /// The machine version that applies the credit notes.
-    pub credit_rules: u32,
+    pub credit_rules: Rules,
 }
 
 impl RatingRun<'_> {
@@ -35,14 +35,14 @@ impl RatingRun<'_> {
     /// without a price.
     pub fn documents(self, input: FoldInput<'_>) -> Result<(Vec<BillBody>, u32), FoldError> {
         let RatingRun { kind, earlier, credit_rules, .. } = self;
-        let voided = self.void.filter(|_| credit_rules >= THIRD_MACHINE).map_or(&[][..], |(_, voided)| voided);
+        let voided = self.void.filter(|_| credit_rules.has_open_items()).map_or(&[][..], |(_, voided)| voided);
         let mut input = after(input, earlier);
-        if kind == Kind::Purchase && input.machine < THIRD_MACHINE {
+        if kind == Kind::Purchase && !input.rules.invoices_top_ups_singly {
             let chosen = || purchases(&input, further(&input, fold(&input)?, earlier)?, input.local_until());
             return Ok((plan_purchases(&input, earlier).unwrap_or_else(chosen)?, 0));
         }
         let of_valid_documents = input.drawn.clone();
-        if credit_rules > input.machine || !voided.is_empty() {
+        if credit_rules != input.rules || !voided.is_empty() {
             input.credited = credited_amounts(earlier.iter().chain(voided));
             remember_postings(&mut input, voided);
         }

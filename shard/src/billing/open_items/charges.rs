@@ -7,7 +7,6 @@ use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of};
 use super::automatic_credit::AutomaticCredit;
 use super::balances::{Balances, amount_of};
 use super::fee_key::fee_key;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Rate};
 use crate::billing::adjustments::already_refunded::ALREADY_REFUNDED;
 use crate::billing::adjustments::funders::GOES_BACK;
@@ -144,7 +143,7 @@ impl Charges {
                             .iter()
                             .any(|(key, sum)| key.text == tax.text && key.rate == Some(tax.share) && sum.base < 0)
                 });
-                let exact = if bill.machine < THIRD_MACHINE { part } else { converted(bill, Money(weight))? };
+                let exact = if !bill.rules().has_open_items() { part } else { converted(bill, Money(weight))? };
                 let credit = AutomaticCredit { bill, payment: key, exact, postings: &self.postings };
                 self.amounts.add(&credit.with_taxes(&[(item.clone(), part)].into(), &taxes)?, 1);
                 self.rounding += credit.net() - part;

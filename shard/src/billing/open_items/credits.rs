@@ -7,8 +7,8 @@ use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, divide};
 use super::balances::Balances;
 use super::charges::{Charges, among_fees};
 use super::fee_key::{FeeName, unmarked};
-use crate::base::formats::THIRD_MACHINE;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::base::rules::CreditRules;
+use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, encode};
 use crate::contract::balance::BalanceKind;
 
@@ -51,13 +51,13 @@ impl Credits {
                 entry.insert(Charges::of(&[bills[position]], &Balances::new())?);
             }
             let billed = &charges[&position];
-            let amounts = match body.machine {
-                FIRST_MACHINE => billed.amounts.prorated(-body.payable.0, unit),
+            let amounts = match body.rules().credits {
+                CreditRules::AverageTax => billed.amounts.prorated(-body.payable.0, unit),
                 _ => credits.read_lines(body, &billed.fees)?,
             };
             let billed: ByCharge =
                 amounts.nets().map(|(key, _)| (key.clone(), unit.round(billed.amounts.net_of(key)))).collect();
-            if body.machine < THIRD_MACHINE {
+            if !body.rules().has_open_items() {
                 let is_full = |(key, net): &(&ChargeKey, i128)| refund.left.is_zero() || *net >= billed[key];
                 credits.in_full.extend(amounts.nets().filter(is_full).map(|(key, _)| key.clone()));
             }
@@ -67,8 +67,8 @@ impl Credits {
         }
 
         let (old, current): (Vec<&BillBody>, Vec<&BillBody>) =
-            bills.iter().partition(|bill| bill.credit_rules() < THIRD_MACHINE);
-        credits.add_old_moves(&old, notes.iter().take_while(|note| note.machine < THIRD_MACHINE).count(), unit)?;
+            bills.iter().partition(|bill| !bill.credit_rules().has_open_items());
+        credits.add_old_moves(&old, notes.iter().take_while(|note| !note.rules().has_open_items()).count(), unit)?;
         for bill in current {
             let moves = credits.read_lines(bill, &BTreeMap::new())?;
             credits.applied.add(&moves, 1);
@@ -108,8 +108,8 @@ impl Credits {
         self.notes[..count].iter().for_each(|note| issued.add(&note.amounts, 1));
         let mut moves = Amounts::default();
         for bill in bills {
-            match bill.machine {
-                FIRST_MACHINE => {
+            match bill.rules().credits {
+                CreditRules::AverageTax => {
                     moves.add(&issued.prorated(bill.already_refunded.0.abs(), unit), -bill.already_refunded.0.signum())
                 }
                 _ => moves.add(&self.read_lines(bill, &charges.fees)?, 1),

@@ -14,7 +14,6 @@ use super::credits::{Credits, Note, has_credits, notes_and_bills};
 use super::fee_key::{FeeName, fee_key};
 use super::ledger::OpenItems;
 use super::limit::Limit;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Rate, checked_sum};
 use crate::billing::adjustments::already_refunded::ALREADY_REFUNDED;
 use crate::billing::adjustments::paid_terms::exchange_difference;
@@ -83,7 +82,7 @@ pub(in crate::billing) fn limit_bill<'v>(
     // The new credit notes take their part of the target, and the bill moves the rest. If another bill has already
     // moved them, they stay as they were, or the new bill would have to undo that move.
     let is_moved_elsewhere =
-        bills.iter().any(|other| other.credit_rules() >= THIRD_MACHINE && !other.credit_lines().is_empty());
+        bills.iter().any(|other| other.credit_rules().has_open_items() && !other.credit_lines().is_empty());
     let mut reissued = Vec::new();
     for voided in voided_notes {
         let position = all_notes.iter().position(|note| std::ptr::eq(*note, voided))?;
@@ -142,7 +141,7 @@ fn convert(credits: &mut Credits, old: &BillBody, new: &BillBody) {
 
 /// Adds the credit notes that the cycle has set off against proration credits, so that they can follow their fees.
 fn inherit(credits: &mut Credits, input: &FoldInput<'_>, (bills, items): (&[&BillBody], &OpenItems)) -> Option<()> {
-    let Some(bill) = bills.last().filter(|bill| bill.machine >= THIRD_MACHINE) else { return Some(()) };
+    let Some(bill) = bills.last().filter(|bill| bill.rules().has_open_items()) else { return Some(()) };
     let (mut fees, mut set_off) = (BTreeMap::new(), BTreeMap::<&str, i128>::new());
     for (body, line) in bills.iter().flat_map(|body| body.rated_lines().iter().map(move |line| (body, line))) {
         match &line.source {

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::subscribed_fee::{SubscribedFee, Taker};
 use crate::account::tree::Account;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
 use crate::base::time::{Period, Timestamp};
@@ -14,7 +13,6 @@ use crate::base::wide::power_of_ten;
 use crate::billing::adjustments::refund::successor;
 use crate::billing::adjustments::returned::{EarlierPayment, ReturnedPart};
 use crate::billing::adjustments::tallies::Tallies;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::body::bill::Source;
 use crate::billing::clauses::coupon_months::coupon_shares;
 use crate::billing::input::{FoldError, FoldInput};
@@ -71,7 +69,7 @@ fn due(
 fn was_billed_elsewhere(input: &FoldInput<'_>, subscription: &Subscription, span: Span, part: &FeePart) -> bool {
     let is_of_period = |key: &BalanceKey| key.period.is_some_and(|period| period.until == part.of.until);
     part.returned.is_some()
-        && input.machine > FIRST_MACHINE
+        && input.rules.credits_fees_before_first_cycle
         && span.from.max(part.of.from) < input.hierarchy.calendar.start(input.hierarchy.first)
         && !BalanceKey::all_paid_ahead(&input.balances, subscription.id.as_str()).any(|(key, _)| is_of_period(key))
 }
@@ -311,10 +309,10 @@ impl<'a> FeeStage<'_, 'a> {
                 charges.insert(BalanceKey::paid_ahead(of.as_str(), (*period)?, payer.as_ref()?, None), payment.payer);
             }
             let successor = own.plan().and_then(|_| successor(self.input, of_plan, part, (payment.payer, amount)));
-            let plan = own.plan().filter(|_| self.input.machine >= THIRD_MACHINE);
+            let plan = own.plan().filter(|_| self.input.rules.has_open_items());
             self.fees.returned.push(ReturnedPart { item, source, of, plan, payment, amount, successor });
         }
-        if part.quantity < own.quantity && self.input.machine >= THIRD_MACHINE {
+        if part.quantity < own.quantity && self.input.rules.has_open_items() {
             for item in items {
                 *self.fees.returned_seats.entry((item, source.clone())).or_default() -= part.quantity.0;
             }

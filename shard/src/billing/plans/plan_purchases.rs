@@ -4,7 +4,7 @@ use super::advance_terms::advance_terms;
 use super::plan_terms::expand;
 pub use super::quote::charged_ahead;
 use crate::base::id::ClauseId;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
+use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::difference::further;
@@ -25,9 +25,9 @@ pub(in crate::billing) fn purchases_with(
 ) -> Option<Result<Vec<BillBody>, FoldError>> {
     let contract = input.contract.filter(|own| own.is_in_force(input.cycle))?;
     let expanded = || expand(contract, input.catalogue, input.hierarchy, input.cycle).map(|(whole, _)| whole);
-    let whole = match input.machine {
-        FIRST_MACHINE => contract.plans().any(|(own, _)| own.at_once).then(expanded)??,
-        _ => contract
+    let whole = match input.rules.bills_catalogue_fees_at_once {
+        false => contract.plans().any(|(own, _)| own.at_once).then(expanded)??,
+        true => contract
             .subscriptions
             .iter()
             .any(|own| own.at_once)

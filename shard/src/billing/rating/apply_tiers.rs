@@ -10,7 +10,6 @@ use super::attribute::{in_steps, prorata, prorata_parts};
 use super::measure::{MeasuredSeries, Window};
 use super::precision::decimals_of_tier;
 use super::usage_stage::{ChargePart, ChargeReason, Members, PoolKeys, UsageStage, sum};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::wide::{Rounding, power_of_ten};
@@ -398,7 +397,7 @@ impl<'a> UsageStage<'a> {
             let numbers = (Quantity(charge.quantity?), charge.rate?, Money(charge.amount));
             decimals_of_tier(self.catalogue, &self.used[charge.item], numbers)
         };
-        let decimals = tiers.filter_map(of_tier).min().filter(|_| self.context.machine >= THIRD_MACHINE);
+        let decimals = tiers.filter_map(of_tier).min().filter(|_| self.context.rules.rounds_ties_exactly);
         let charges = &mut self.charges[first..];
         // Ties go by account id, then SKU: the members' order before the tiers'.
         charges.sort_by_key(|charge| charge.item);

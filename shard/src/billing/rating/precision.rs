@@ -2,7 +2,6 @@
 //! decimals, so a sum of them is rounded to its reliable decimals before it is rounded to the minor unit.
 
 use super::usage_stage::PricedSeries;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate};
 use crate::base::wide::power_of_ten;
 use crate::billing::body::bill::Source;
@@ -30,7 +29,7 @@ pub(in crate::billing) fn reliable_decimals(
     draft: &Draft<'_>,
 ) -> Option<i32> {
     let catalogue = input.catalogue;
-    let lines = draft.lines.iter().filter(|_| input.machine >= THIRD_MACHINE);
+    let lines = draft.lines.iter().filter(|_| input.rules.rounds_ties_exactly);
     let decimals = lines.filter_map(|line| match line.source {
         Source::Fee { .. } => is_fraction(line.amount).then_some(RELIABLE_DECIMALS),
         Source::Price { .. } => {

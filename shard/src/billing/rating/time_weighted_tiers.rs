@@ -9,7 +9,6 @@ use ethnum::I256;
 use super::usage_stage::{Members, UsageStage};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::pricing::catalogue::Price;
 use crate::pricing::document::Aggregation;
 use crate::pricing::document_price::TierBound;
@@ -51,7 +50,7 @@ impl UsageStage<'_> {
             before = below;
         }
         let mut slices = price.ladder.charge_slices(&quantities)?;
-        if self.context.machine > FIRST_MACHINE {
+        if self.context.rules.prorates_tiers_exactly {
             for (slice, own) in slices.iter_mut().zip(within).filter(|(slice, _)| !slice.quantity.is_zero()) {
                 slice.amount = exact_cost(&price.ladder.tiers[slice.tier], own, length).unwrap_or(slice.amount);
             }

@@ -16,6 +16,7 @@ use super::measure::{Measure, MeasuredSeries, Window, within};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
 use crate::base::money::{Money, Quantity, Rate};
+use crate::base::rules::Rules;
 use crate::base::text::is_same_text;
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::billing::adjustments::returned::{ReturnedCharge, TakenBack};
@@ -137,7 +138,7 @@ pub struct ChargeContext<'a> {
     pub calendar: &'a Calendar,
     pub plans: &'a PlanTerms,
     /// The machine version whose rules apply.
-    pub machine: u32,
+    pub rules: Rules,
     /// As they were before the cycle.
     pub balances: &'a BTreeMap<BalanceKey, Money>,
     /// Of a cycle that goes on: then no minimum is due yet (decision 16).

@@ -1,5 +1,5 @@
 //! The refunds and the bill writer for plain customers of machine version 1. They are frozen: pages of that version
-//! hold only the hashes of its bills, and a cluster uses this code until it is upgraded.
+//! hold only the hashes of its bills.
 
 mod memo;
 pub mod plain_bill;

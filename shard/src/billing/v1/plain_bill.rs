@@ -19,9 +19,10 @@ pub use super::plain_terms::{ItemId, PlainTerms};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate, SCALE, checked_sum};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, HOUR, Timestamp};
 use crate::base::wide::{Rounding, divide, power_of_ten, product};
-use crate::billing::body::bill::{ContractVersion, FIRST_MACHINE, Source};
+use crate::billing::body::bill::{ContractVersion, Source};
 use crate::billing::body::wire::Figures;
 use crate::billing::rating::attribute::Prorata;
 use crate::contract::terms::{Clause, Contract, Mechanism};
@@ -80,7 +81,7 @@ struct PlainDraft {
 impl PlainWriter {
     /// `None` where no bill of that catalogue is plain, and under the rules of any later machine version.
     pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> Option<PlainWriter> {
-        if machine > FIRST_MACHINE || catalogue.tax_rounding != Default::default() {
+        if supports(machine, Feature::GeneralClose) || catalogue.tax_rounding != Default::default() {
             return None;
         }
         let mut prices = PriceList::new(catalogue, cycle, machine)?;

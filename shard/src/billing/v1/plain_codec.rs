@@ -12,8 +12,9 @@ use prost::Message;
 use super::memo::Memo;
 use crate::base::money::{Money, Rate};
 use crate::base::packed::Pack;
+use crate::base::rules::machine_to_wire;
 use crate::base::time::CycleId;
-use crate::billing::body::bill::{ContractVersion, FIRST_MACHINE, Source};
+use crate::billing::body::bill::{ContractVersion, Source};
 use crate::billing::body::codec::BODY_FORMAT;
 use crate::billing::body::field_numbers as tags;
 use crate::billing::body::field_numbers::dimensions::{OPERATION, REGION, SERVICE, USAGE_TYPE};
@@ -313,7 +314,7 @@ impl Parts {
             .iter()
             .zip(sources)
             .for_each(|(line, source)| nested(out, tags::body::LINES, |out| line.write(source, out)));
-        unless_zero(out, tags::body::MACHINE, if self.machine == FIRST_MACHINE { 0 } else { self.machine });
+        unless_zero(out, tags::body::MACHINE, machine_to_wire(self.machine));
         layout.hashed.reset().update(out);
     }
 

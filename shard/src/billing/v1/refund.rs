@@ -7,10 +7,10 @@
 
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::body::bill::{BalanceChange, BillBody};
 use crate::billing::open_items::purchases::noted;
 use crate::billing::v2::charges::{Balances, Charge, open_balances};
-use crate::billing::v2::refunded_taxes::RefundedTaxes;
 use crate::pricing::order::Stage;
 
 /// The value of the reversals in the bill's currency. `None` on overflow.

@@ -4,9 +4,10 @@ use super::allocation::Allocation;
 use super::charges::{Balances, can_return, reversed_charges, reversed_gross};
 use super::open_amounts::{self, is_of_bill, transferred_credits};
 use crate::base::money::{Money, checked_sum};
+use crate::base::rules::Rules;
 use crate::base::wide::Rounding;
 use crate::billing::adjustments::liability::post_liabilities;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::body::bill::BillBody;
 use crate::billing::invoicing::kind::Refund;
 use crate::billing::open_items::amounts::append_unallocated;
 use crate::billing::open_items::credit_note::empty_note;
@@ -33,7 +34,8 @@ pub(in crate::billing) fn refund_under(
     let chosen = chosen_charges(billed, asked).ok()?;
     let wanted = if chosen.is_none() { amount } else { Money::ZERO };
     let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted], wanted);
-    let allocation = (machine > FIRST_MACHINE).then(|| Allocation::new(billed, open()?, posted)).flatten();
+    let allocation =
+        (Rules::of(machine).has_credit_lines()).then(|| Allocation::new(billed, open()?, posted)).flatten();
     let Some(allocation) = allocation else {
         let mut note = header(amount).filter(|_| chosen.is_none())?;
         append_unallocated(&mut note, asked.number, -amount);
@@ -59,8 +61,8 @@ pub(in crate::billing) fn refund_under(
 fn open_total(machine: u32, billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Money> {
     let documents = || std::iter::once(billed).chain(others.iter().copied());
     let payable = checked_sum(documents().map(|own| own.payable))?;
-    let reversals = reversed_charges(billed, others, posted, machine > FIRST_MACHINE)?;
-    if machine == FIRST_MACHINE {
+    let reversals = reversed_charges(billed, others, posted, Rules::of(machine).has_credit_lines())?;
+    if !Rules::of(machine).has_credit_lines() {
         return payable.checked_sub(v1::reversed_gross(billed, others, &reversals)?);
     }
 

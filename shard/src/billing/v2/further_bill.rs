@@ -3,7 +3,7 @@
 use super::credit_note::set_off;
 use super::moves::{add_moves, add_moves_by_seller};
 use crate::base::money::{Money, checked_sum};
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE};
+use crate::billing::body::bill::BillBody;
 use crate::pricing::catalogue::Catalogue;
 
 /// `earlier` are the payer's documents of the cycle. `None` on overflow.
@@ -15,7 +15,7 @@ pub(in crate::billing) fn limit(further: &mut BillBody, earlier: &[&BillBody], c
     let payable = beside_refunds(further, &billed, &refunds)?;
     further.already_refunded = payable.checked_sub(further.payable)?;
     further.payable = payable;
-    if further.machine > FIRST_MACHINE {
+    if further.rules().has_credit_lines() {
         let earlier = [billed, refunds].concat();
         let items = || earlier.iter().copied().chain([&*further]).flat_map(|body| &body.items);
         if catalogue.has_sellers() && items().any(|item| catalogue.seller_of(&item.series.service).is_some()) {
@@ -36,13 +36,13 @@ fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) 
 
     // Charges that a proration credit has paid can be refunded too.
     let set_offs =
-        billed.iter().filter(|_| refunds.iter().any(|own| own.machine > FIRST_MACHINE)).map(|bill| set_off(bill));
+        billed.iter().filter(|_| refunds.iter().any(|own| own.rules().has_credit_lines())).map(|bill| set_off(bill));
     let set_off = checked_sum(set_offs.collect::<Option<Vec<Money>>>()?)?;
     after_refunds(cost.checked_add(set_off)?, refunded)?.checked_sub(set_off)?.checked_sub(paid)
 }
 
 /// What a payer pays in all for a cycle that costs so much, where its refunds come to `refunded`, zero or less.
 /// `None` on overflow.
-pub fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
+fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
     Some(cost.checked_add(refunded)?.max(cost.min(Money::ZERO)))
 }

@@ -1,5 +1,5 @@
 //! The limits on credit notes and corrections of machine versions 1 and 2. They are frozen: documents of those versions
-//! must verify for good, and a cluster uses this code until it is upgraded. `adjustments/refund.rs` is its only caller.
+//! must verify for good. `adjustments/refund.rs` is its only caller.
 
 mod allocation;
 pub(super) mod charges;
@@ -7,6 +7,4 @@ pub(super) mod credit_note;
 pub(super) mod further_bill;
 mod moves;
 mod open_amounts;
-pub(super) mod refunded_taxes;
-pub(super) mod set_off;
 pub(super) mod successor;

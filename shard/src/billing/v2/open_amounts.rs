@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::charges::{Balances, Charge, reversed_charges};
-use super::refunded_taxes::RefundedTaxes;
 use crate::base::money::{Money, checked_sum};
 use crate::billing::adjustments::paid_terms::taxes_of;
+use crate::billing::adjustments::refunded_taxes::RefundedTaxes;
 use crate::billing::adjustments::returned::PaidTax;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE, Line, Source};
+use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::open_items::amounts::{
     Amounts, ByCharge, ChargeKey, MinorUnit, TaxAmount, TaxKey, converted, divide, key_of, with_taxes,
@@ -88,7 +88,7 @@ pub(super) fn credited(documents: &[&BillBody], charged: &Amounts) -> Option<Amo
     let (mut credited, mut without_lines) = (Amounts::default(), 0i128);
     for body in documents {
         credited.add_lines(body, body.credit_lines().iter(), -1)?;
-        if body.machine == FIRST_MACHINE {
+        if !body.rules().has_credit_lines() {
             let gross = if body.refund.is_some() { body.payable } else { body.already_refunded };
             without_lines = without_lines.checked_sub(gross.0)?;
         }

@@ -4,10 +4,10 @@
 use super::instrument::{Instrument, InstrumentState, Means};
 use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
 use super::reference::Reference;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::payment_terms::{CollectionStep, PaymentTerms};
+use crate::base::rules::{Feature, supports};
 use crate::books::bank::sepa;
 use crate::books::day::Day;
 use crate::books::ledger::{Item, ItemKey, total};
@@ -240,7 +240,8 @@ impl Session<'_> {
 
     /// Gives each item its own payment. Items below the minimum charge join the first of the others.
     fn singles(&self, currency: Currency, items: Vec<ItemKey>) -> Vec<Vec<ItemKey>> {
-        let too_small = if self.machine >= THIRD_MACHINE { self.payer.below_minimum() } else { Vec::new() };
+        let too_small =
+            if supports(self.machine, Feature::ProviderRules) { self.payer.below_minimum() } else { Vec::new() };
         let (mut first, mut others): (Vec<_>, Vec<_>) = items.into_iter().partition(|key| too_small.contains(key));
         first.extend(others.drain(..others.len().min(1)));
         first.sort();

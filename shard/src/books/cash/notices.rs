@@ -3,9 +3,9 @@
 
 use super::instrument::{Instrument, InstrumentState, Means};
 use super::payment::{Direction, Dispute, NOTES_MAX, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::Timestamp;
 use crate::books::day::Day;
 use crate::books::ledger::{Item, ItemKey, PaymentId};
@@ -358,7 +358,8 @@ impl Dispute {
     /// Where a dispute stands after this step. A payer may dispute again what we have won, and an issuer may give in
     /// after we have lost. Only the provider's times tell that from a notice that is repeated.
     fn after(self, now: Option<Dispute>, is_later: bool, machine: u32) -> Option<Dispute> {
-        let is_late_win = (now, self) == (Some(Dispute::Lost), Dispute::Won) && machine >= THIRD_MACHINE;
+        let is_late_win =
+            (now, self) == (Some(Dispute::Lost), Dispute::Won) && supports(machine, Feature::ProviderRules);
         let is_again = (now == Some(Dispute::Won) || is_late_win) && is_later;
         now.filter(|now| now.rank() >= self.rank() && !is_again).or(Some(self))
     }

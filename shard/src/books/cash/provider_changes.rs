@@ -4,9 +4,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::instrument::Means;
 use super::payment::{Direction, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::books::ledger::{Item, ItemKey, PaymentId, total};
 use crate::books::notify::event::EventKind;
 use crate::books::session::{AMOUNT_LIMIT, Session, invalid};
@@ -25,7 +25,7 @@ impl Session<'_> {
         if disputed.is_none() || notice.at >= disputed_at {
             // An exchange rate, or an issuer that combines several charges, makes a dispute larger than its payment.
             let excess = self.payer.payments[at].dispute_excess();
-            let amount = if self.machine >= THIRD_MACHINE { amount } else { amount.min(whole) };
+            let amount = if supports(self.machine, Feature::ProviderRules) { amount } else { amount.min(whole) };
             self.payer.payments[at].disputed = Some(amount);
             self.book_dispute_excess(at, excess);
         }

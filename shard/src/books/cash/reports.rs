@@ -4,9 +4,9 @@
 use super::payment::{
     Dispute, NOTES_MAX, Notice, NoticeKind, OutcomeNote, Payment, PaymentState, RefusalClass, Route, check_fee,
 };
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::Timestamp;
 use crate::books::ledger::{PaymentId, total};
 use crate::books::notify::event::EventKind;
@@ -21,7 +21,7 @@ impl Session<'_> {
         let is_returnable = |fee: Money| {
             let paid = payment.notes.iter().filter(|note| matches!(note.outcome, NoticeKind::Dispute(_)));
             matches!(notice.outcome, NoticeKind::Dispute(_))
-                && self.machine >= THIRD_MACHINE
+                && supports(self.machine, Feature::ProviderRules)
                 && fee.0 >= -total(paid.filter_map(|note| note.fee)).0
         };
         let fee = notice.fee.filter(|fee| {

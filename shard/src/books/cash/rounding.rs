@@ -1,9 +1,9 @@
 //! Card amounts in currencies whose minor unit Stripe cannot move. A payment is rounded down as it leaves, and the
 //! difference is a payment charge, like that of a short transfer.
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::Currency;
 use crate::base::money::{Money, SCALE};
+use crate::base::rules::{Feature, supports};
 use crate::base::wide::power_of_ten;
 use crate::books::session::Session;
 
@@ -21,7 +21,7 @@ impl Session<'_> {
     /// An amount that would become zero stays, and the provider declines it as below its minimum.
     pub(super) fn rounded(&self, amount: Money, currency: Currency) -> Money {
         let rounded = card_amount(amount, currency);
-        if rounded.is_zero() || self.machine < THIRD_MACHINE { amount } else { rounded }
+        if rounded.is_zero() || !supports(self.machine, Feature::ProviderRules) { amount } else { rounded }
     }
 
     /// Rounds a payment that Stripe has prepared, or a cash refund of one. Adapters get exact amounts.
@@ -37,7 +37,7 @@ impl Session<'_> {
     pub(super) fn take_rounding_shortfall(&mut self, at: usize) {
         let payment = &self.payer.payments[at];
         let most = Money(step_of(payment.currency) - power_of_ten(SCALE - payment.currency.minor_unit()));
-        if !most.is_zero() && payment.provider_id.is_some() && self.machine >= THIRD_MACHINE {
+        if !most.is_zero() && payment.provider_id.is_some() && supports(self.machine, Feature::ProviderRules) {
             self.waive_shortfall(at, most);
         }
     }

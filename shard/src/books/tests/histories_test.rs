@@ -1,6 +1,5 @@
 //! Random lives of payers. The test payer checks the invariants after every change; here the books are compared with a
-//! model that only adds up what the world did. `RECKONER_HISTORIES` says how many lives there are, or gives their
-//! seeds as `500..900`.
+//! model that only adds up what the world did.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -184,9 +183,7 @@ fn live(seed: u64) {
 
 #[test]
 fn the_books_say_what_the_world_did() {
-    let lives = std::env::var("RECKONER_HISTORIES").unwrap_or("3000".to_owned());
-    let (first, end) = lives.split_once("..").unwrap_or(("0", &lives));
-    let seeds = first.parse().unwrap()..end.parse().unwrap();
+    let seeds = crate::sample::seeds(3_000);
     let failed: Vec<u64> = seeds.filter(|seed| catch_unwind(|| live(*seed)).is_err()).take(5).collect();
     assert!(failed.is_empty(), "the lives of the seeds {failed:?} have failed");
 }

@@ -140,7 +140,7 @@ fn an_open_earlier_cycle_leaves_no_headroom() {
 #[test]
 fn headroom_changes_no_decision() {
     let (mut covered_rounds, mut denials) = (0, 0);
-    for seed in 0..40 {
+    for seed in crate::sample::seeds(40) {
         let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
         let contract = |funds: u32| {
             let mechanism = ["credit", "prepayment"][usize::from(seed) % 2];
@@ -172,5 +172,9 @@ fn headroom_changes_no_decision() {
         }
         covered_rounds += leader.covered_rounds;
     }
-    assert!(covered_rounds > 500 && denials > 200, "{covered_rounds} rounds are covered, and {denials} deny");
+    let least = if crate::sample::is_whole(40) { 100 } else { 1 };
+    assert!(
+        covered_rounds > 5 * least && denials > 2 * least,
+        "{covered_rounds} rounds are covered, and {denials} deny"
+    );
 }

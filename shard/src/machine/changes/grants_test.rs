@@ -9,6 +9,7 @@ use crate::contract::document_clause::CreditStage;
 use crate::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use crate::contract::grants::AutoTopUpDocument;
 use crate::machine::command::{Command, Done};
+use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{TestShard, account, cycle, enrolment, time};
@@ -250,20 +251,17 @@ fn a_request_that_cannot_take_effect_as_asked_is_rejected() {
 }
 
 #[test]
-fn grants_wait_for_the_upgrade() {
+fn the_first_machine_version_rejects_a_contract_with_grants() {
     let [mut first, mut second] = [1, 2].map(|version| {
         let mut shard = TestShard::under(version, 1 << 20);
         shard.put("acme", "").unwrap();
-        TestBillStore::of(shard)
+        shard
     });
-    assert_eq!(grant(&mut first, &credit("sorry", "10")), Err(Reason::InvalidDocument));
-    let command = prepare(&mut second, &credit("sorry", "10"));
-    assert!(matches!(command, Command::AmendContract { .. }));
-    assert_eq!(first.shard.command(command.clone()), Err(Reason::InvalidDocument));
-    second.shard.ok(command);
-    assert_eq!(end(&mut second, "sorry", None), Err(Reason::InvalidDocument));
-    second.contract_from("2024-12", r#""clauses":[]"#);
-    assert_eq!(grant(&mut second, &credit("new", "10")), Err(Reason::EffectiveTooEarly));
+    let (request, cycle) = (ChangeRequest::Grant(credit("sorry", "10")), second.stamp.cycle());
+    let proposal = second.state.view().propose(&account("acme"), (request, &[]), cycle, &second.blobs).unwrap();
+    let command = Command::AmendContract { document: proposal.document().to_vec(), replaces: NO_CONTRACT, event: None };
+    assert_eq!(first.command(command.clone()), Err(Reason::InvalidDocument));
+    assert_eq!(second.command(command), Ok(Done::Changed));
 }
 
 #[test]

@@ -7,11 +7,12 @@ use super::grants_test::{VAT, credit, grant, top_up};
 use super::subscriptions_test::{cancel, change, request, start, with_plans};
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
-use crate::base::time::{DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::kind::Cause;
 use crate::contract::changes::request::ChangeRequest;
 use crate::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use crate::machine::command::{Command, Done};
+use crate::machine::query::View;
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{account, cycle, time};
 
@@ -27,21 +28,12 @@ fn run_due(store: &mut TestBillStore) -> usize {
 
 /// Makes a change as machine version 2 does. Returns whether it was accepted.
 fn amend(store: &mut TestBillStore, request: &ChangeRequest) -> bool {
-    let (view, root, blobs) = (store.shard.state.view(), account("acme"), &store.shard.blobs);
-    let amendment = match request {
-        ChangeRequest::Subscription(request) => view.amend(&root, request, blobs),
-        ChangeRequest::Grant(request) => {
-            view.grant(&root, request, store.shard.stamp.cycle(), blobs).map(|made| made.0)
-        }
-        ChangeRequest::EndGrant { .. } | ChangeRequest::Agreement { .. } => unreachable!(),
-    };
-    let Ok(amendment) = amendment else { return false };
-    if amendment.effective.is_some() {
-        store.shard.ok(Command::AmendContract {
-            document: amendment.document,
-            replaces: amendment.replaces,
-            event: None,
-        });
+    let (view, root) = (View { machine: 2, ..store.shard.state.view() }, account("acme"));
+    let cycle = if let ChangeRequest::Grant(_) = request { store.shard.stamp.cycle() } else { CycleId::FIRST };
+    let Ok(proposal) = view.propose(&root, (request.clone(), &[]), cycle, &store.shard.blobs) else { return false };
+    if proposal.effective().is_some() {
+        let replaces = view.contracts(&root).unwrap().last().unwrap().hash;
+        store.shard.ok(Command::AmendContract { document: proposal.document().to_vec(), replaces, event: None });
     }
     true
 }
@@ -50,7 +42,7 @@ fn amend(store: &mut TestBillStore, request: &ChangeRequest) -> bool {
 /// coupons start with the next cycle.
 #[test]
 fn entries_bill_on_the_same_days_as_whole_versions_with_daily_runs() {
-    for seed in 0..12 {
+    for seed in crate::sample::seeds(40) {
         let (at_once, archives, mut count) = (seed % 2 == 0, seed % 4 < 2, 0_u64);
         let mut draw = |below: u64| {
             count += 1;

@@ -8,7 +8,6 @@ mod purchases;
 mod revision;
 mod subscription_events;
 mod top_up_invoice;
-mod v2;
 
 #[cfg(test)]
 mod grants_test;

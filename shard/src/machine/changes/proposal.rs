@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills, without_paths};
-use crate::base::formats::THIRD_MACHINE;
-use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::problem::Problem;
@@ -36,8 +34,6 @@ const CONTRACT_ITEM_BYTES: usize = 50;
 pub struct Proposal {
     pub(super) change: CustomerChange,
     pub(super) revision: Revision,
-    /// Before machine version 3, the hash of the contract version that the change replaces as a whole.
-    pub(super) replaces: Option<Hash>,
     pub warnings: Vec<Problem>,
 }
 
@@ -51,18 +47,14 @@ impl View {
         current: CycleId,
         blobs: &dyn Blobs,
     ) -> Result<Proposal, Refusal> {
-        let (row, is_upgraded) = (&*self.root_row(root)?, self.machine >= THIRD_MACHINE);
+        let row = &*self.root_row(root)?;
         row.check_not_halted()?;
         let mut change = self.change_of(row, (request, documents), current);
         let catalogue_of = &self.catalogue_lookup(row, blobs);
         let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine };
         let revision = reviser.revise(&Work::checking(CHECK_STEPS_MAX))?;
-        if !is_upgraded {
-            reviser.check_whole_contract(&revision)?;
-        }
         change.conditions = Conditions { contract: None, ..revision.conditions };
-        let replaces = (!is_upgraded).then(|| row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash));
-        let mut proposal = Proposal { change, revision, replaces, warnings: Vec::new() };
+        let mut proposal = Proposal { change, revision, warnings: Vec::new() };
         proposal.warnings = proposal.find_warnings(row, &*newest_catalogue(catalogue_of)?);
         Ok(proposal)
     }
@@ -77,7 +69,7 @@ impl View {
         current: CycleId,
     ) -> Option<Command> {
         let is_top_up = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
-        let row = self.root_row(root).ok().filter(|_| is_top_up && self.machine >= THIRD_MACHINE)?;
+        let row = self.root_row(root).ok().filter(|_| is_top_up)?;
         let mut change = self.change_of(&row, (request.clone(), documents), current);
         change.conditions.open_bills = Some(open_bills(&row.cycles));
         Some(Command::ChangeCustomer(change.into()))
@@ -89,8 +81,7 @@ impl View {
         (request, documents): (ChangeRequest, &[BillBody]),
         current: CycleId,
     ) -> CustomerChange {
-        let needs_invoices =
-            self.machine >= THIRD_MACHINE && matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
+        let needs_invoices = matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
         CustomerChange {
             root: row.hierarchy.root.clone(),
             request,
@@ -201,10 +192,7 @@ impl Proposal {
 
     /// The command that makes the change. `None` if it was already made.
     pub fn command(&self) -> Option<Command> {
-        self.effective()?;
-        let Some(replaces) = self.replaces else { return Some(Command::ChangeCustomer(self.change.clone().into())) };
-        let event = self.purchase().map(|purchase| Box::new(purchase.event()));
-        Some(Command::AmendContract { document: self.document().to_vec(), replaces, event })
+        self.effective().map(|_| Command::ChangeCustomer(self.change.clone().into()))
     }
 
     /// The change as a purchase that waits for its payment. It needs a quote.
@@ -214,15 +202,14 @@ impl Proposal {
             ChangeRequest::Subscription(request) => request.target().0,
             _ => self.change.top_up()?.0,
         };
-        let contract = self.replaces.map_or_else(|| self.change.to_json(), |_| self.document().to_vec());
         Some(Purchase {
             id: id.into(),
             action,
             from,
             due,
             currency,
-            contract,
-            replaces: self.replaces.unwrap_or_default(),
+            contract: self.change.to_json(),
+            replaces: NO_CONTRACT,
         })
     }
 

@@ -1,9 +1,9 @@
 //! Checks a change before its card is charged, and makes it when the payment arrives.
 
 use super::revision::Reviser;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, MACHINE_VERSION};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::books::action::BooksCommand;
 use crate::books::payer::{Purchase, WaitingPurchase};
@@ -12,7 +12,7 @@ use crate::machine::command::{Done, Effect};
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::query::View;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
-use crate::machine::state::{MACHINE_VERSION, RootRow, State, governing};
+use crate::machine::state::{RootRow, State, governing};
 
 impl Bookkeeper<'_> {
     /// A purchase that is paid first needs a change that is still to be made, and a real bill to pay.
@@ -21,7 +21,7 @@ impl Bookkeeper<'_> {
             Some(change) => {
                 let version = |cycle| governing(self.catalogues.get(&row.hierarchy.catalogue)?, &change.root, cycle);
                 let catalogue_of = &|cycle| self.blobs.catalogue(&version(cycle)?.hash);
-                let reviser = Reviser { row, change, catalogue_of, machine: THIRD_MACHINE };
+                let reviser = Reviser { row, change, catalogue_of, machine: Feature::CustomerChanges.since() };
                 reviser.revise(&Work::trusting(APPLY_STEPS_MAX))?.effective.is_some()
             }
             None => row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) == purchase.replaces,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Cycles;
@@ -107,7 +107,7 @@ impl Reviser<'_> {
 
         for Draft { effective, before, after, warnings } in &mut revision.drafts {
             let has_new_clause = after.clauses.len() > before.clauses.len();
-            if after != before && self.machine >= THIRD_MACHINE {
+            if after != before && supports(self.machine, Feature::CustomerChanges) {
                 revision.past_grants.extend(after.shorten_grants(row.cycles.open));
             }
             let json = after.canonical();

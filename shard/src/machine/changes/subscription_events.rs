@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, MINUTE, Timestamp};
 use crate::books::day::Day;
 use crate::books::notify::event::{EventKind, SubscriptionEvent, Transition};
@@ -163,7 +163,9 @@ impl State {
         root: Option<&AccountId>,
         command: impl FnOnce(&mut State) -> Result<Done, Refusal>,
     ) -> Result<Done, Refusal> {
-        let Some(root) = root.filter(|_| self.machine >= THIRD_MACHINE) else { return command(self) };
+        let Some(root) = root.filter(|_| supports(self.machine, Feature::CustomerChanges)) else {
+            return command(self);
+        };
         let before = self.subscriber(root);
         let done = command(self)?;
         if done != Done::Unchanged {
@@ -181,7 +183,7 @@ impl State {
 
     /// From now on, the renewals of a customer with a plan raise events.
     pub(super) fn report_renewals(&mut self, root: &AccountId) {
-        if self.machine >= THIRD_MACHINE
+        if supports(self.machine, Feature::CustomerChanges)
             && self.subscriber(root).is_some()
             && let Ok((live, number)) = self.root_mut(root)
         {
@@ -197,7 +199,7 @@ impl State {
         before: Option<&RootRow>,
         call: Option<SubscriptionCall<'_>>,
     ) -> bool {
-        let row = self.customer(root).filter(|_| self.machine >= THIRD_MACHINE).map(Root::row);
+        let row = self.customer(root).filter(|_| supports(self.machine, Feature::CustomerChanges)).map(Root::row);
         let Some(row) = row.filter(|row| before.is_some() || row.has_plans()) else { return false };
         let Some(catalogue) = self.catalogue_of(&row.hierarchy.catalogue, root, CycleId::LAST) else { return false };
         let raised_until = before.and_then(RootRow::events_until);

@@ -23,7 +23,6 @@ use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::changes::request::CustomerChange;
 use crate::contract::terms::Mechanism;
 use crate::machine::command::{BilledRoot, Effect};
-use crate::machine::customers::amendment::needs_upgrade;
 use crate::machine::invoicing::cycles::newest_bills;
 use crate::machine::invoicing::history::emit;
 use crate::machine::invoicing::run_inputs::RunContext;
@@ -44,9 +43,6 @@ impl View {
         documents: &[BillBody],
         blobs: &dyn Blobs,
     ) -> Result<(AccountId, Purchase), Refusal> {
-        if proposal.replaces.is_some() {
-            return Err(needs_upgrade());
-        }
         let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
         let (row, cycle) = (self.root_row(&proposal.change.root)?, proposal.change.cycle);
         let source = self.source_of(&row, cycle, None, blobs).map_err(|error| invalid(error.to_string()))?;

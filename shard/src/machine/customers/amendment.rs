@@ -4,12 +4,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::root_row::{ContractVersion, RootRow};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
-use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
+use crate::base::rules::{Feature, supports};
+use crate::base::time::CycleId;
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
 use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
 use crate::contract::subscription::Subscriber;
@@ -23,19 +21,6 @@ pub use crate::contract::changes::request::SubscriptionRequest;
 
 /// In place of the hash of a contract, where a customer has none.
 pub const NO_CONTRACT: Hash = [0; 32];
-
-/// A contract with a request in it.
-#[derive(Clone, Debug)]
-pub struct Amendment {
-    /// Canonical JSON.
-    pub document: Vec<u8>,
-    /// Of the version that it was made from.
-    pub replaces: Hash,
-    pub contract: Arc<Contract>,
-    /// The first day that is different; `None`: the request changes nothing.
-    pub effective: Option<Timestamp>,
-    pub warnings: Vec<Problem>,
-}
 
 /// The catalogue version that prices a cycle of one customer.
 pub(in crate::machine) type CatalogueOf<'c> = &'c dyn Fn(CycleId) -> Option<Arc<Catalogue>>;
@@ -88,7 +73,7 @@ pub(in crate::machine) fn check_size(json: &[u8]) -> Result<(), Refusal> {
 
 /// Rejects a document that the release of an older machine version cannot read.
 pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machine: u32) -> Result<(), Refusal> {
-    if machine >= THIRD_MACHINE {
+    if supports(machine, Feature::CustomerChanges) {
         return Ok(());
     }
     let mut rules = document.clauses.iter().filter_map(|clause| match clause {
@@ -113,13 +98,13 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     Ok(())
 }
 
-pub(in crate::machine) fn needs_upgrade() -> Refusal {
+fn needs_upgrade() -> Refusal {
     let detail = "this change needs every node to run this release; finish the upgrade and try again";
     Refusal::new(Reason::InvalidDocument, detail)
 }
 
 fn check_upgraded(machine: u32) -> Result<(), Refusal> {
-    if machine > FIRST_MACHINE {
+    if supports(machine, Feature::Grants) {
         return Ok(());
     }
     let detail = "grants and top-ups need every node to run this release; finish the upgrade and try again";

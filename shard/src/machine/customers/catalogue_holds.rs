@@ -1,10 +1,9 @@
 //! Derives the hold for a catalogue version, which lets every shard agree to the version before any activates it.
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::CatalogueName;
+use crate::base::rules::{Feature, OLDEST_SERVED_MACHINE, supports};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::Command;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::bits_of;
@@ -33,7 +32,8 @@ impl Requirements {
             let waves = WaveChange::default();
             return Requirements { effective: CycleId::LAST, stages: u32::MAX, waves, changes_from: None };
         }
-        let changes_from = base.filter(|_| machine >= THIRD_MACHINE).and_then(|base| catalogue.changes_from(base));
+        let changes_from =
+            base.filter(|_| supports(machine, Feature::DatedPrices)).and_then(|base| catalogue.changes_from(base));
         Requirements {
             effective: catalogue.effective,
             stages: if changes_from.is_some() { u32::MAX } else { bits_of(&catalogue.stages) },
@@ -44,15 +44,16 @@ impl Requirements {
 }
 
 fn only_adds_prices(catalogue: &Catalogue, base: Option<&Catalogue>, newest: Option<&Catalogue>, machine: u32) -> bool {
-    machine > FIRST_MACHINE && base.zip(newest).is_some_and(|(base, newest)| catalogue.may_be_backdated(base, newest))
+    supports(machine, Feature::CatalogueRevisions)
+        && base.zip(newest).is_some_and(|(base, newest)| catalogue.may_be_backdated(base, newest))
 }
 
 impl Command {
     /// The hold for a catalogue version. `base` is the version that applies to its first cycle.
     #[doc(hidden)]
-    pub fn hold(catalogue: &Catalogue, base: Option<&Catalogue>, newest: Option<&Catalogue>, machine: u32) -> Command {
+    pub fn hold(catalogue: &Catalogue, base: Option<&Catalogue>, newest: Option<&Catalogue>) -> Command {
         let Requirements { effective, stages, waves, changes_from } =
-            Requirements::of(catalogue, base, newest, machine);
+            Requirements::of(catalogue, base, newest, OLDEST_SERVED_MACHINE);
         Command::HoldCatalogue {
             name: catalogue.name.clone(),
             hash: catalogue.hash,

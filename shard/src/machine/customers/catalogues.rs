@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use super::catalogue_holds::Requirements;
 use super::roots::Root;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, MeterId, WaveName};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::{Command, Done, Effect};
 use crate::machine::state::{
     CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
@@ -68,7 +67,8 @@ impl State {
         changed_meters: &[MeterId],
     ) -> Result<Done, Refusal> {
         let (stamp, hash, effective) = (self.stamp, version.hash, version.effective);
-        let current = self.version_at(name, if self.machine >= THIRD_MACHINE { effective } else { CycleId::LAST });
+        let current =
+            self.version_at(name, if supports(self.machine, Feature::DatedPrices) { effective } else { CycleId::LAST });
         if current.is_some_and(|current| current.hash == hash)
             || self.pending.get(&hash).is_some_and(|pending| stamp < pending.until)
         {
@@ -80,7 +80,8 @@ impl State {
         let pending = Arc::make_mut(&mut self.pending);
         pending.retain(|_, pending| stamp < pending.until);
         let until = Timestamp(stamp.0.saturating_add(PENDING_MAX));
-        let changed_meters = if self.machine >= THIRD_MACHINE { changed_meters.to_vec() } else { Vec::new() };
+        let changed_meters =
+            if supports(self.machine, Feature::DatedPrices) { changed_meters.to_vec() } else { Vec::new() };
         pending.insert(hash, PendingCatalogue { name: name.clone(), effective, until, changed_meters });
         Ok(Done::Changed)
     }
@@ -109,9 +110,11 @@ impl State {
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
-        let previous = self.version_at(name, catalogue.effective.previous()).filter(|_| self.machine >= THIRD_MACHINE);
+        let previous = self
+            .version_at(name, catalogue.effective.previous())
+            .filter(|_| supports(self.machine, Feature::DatedPrices));
         check_meters(base, &catalogue, previous)?;
-        if self.machine == FIRST_MACHINE && refines_meters {
+        if !supports(self.machine, Feature::CatalogueRevisions) && refines_meters {
             let detail = "changing a meter needs every node to run this release; finish the upgrade first";
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
@@ -172,7 +175,7 @@ impl State {
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        let bound = if self.machine >= THIRD_MACHINE { known.first() } else { known.last() };
+        let bound = if supports(self.machine, Feature::DatedPrices) { known.first() } else { known.last() };
         if let Some(earliest) = bound.map(|bound| bound.effective).filter(|earliest| version.effective < *earliest) {
             let detail = format!(
                 "catalogue '{name}' already has a version effective from {earliest}, so a new version cannot take effect \
@@ -202,7 +205,7 @@ impl State {
         changes_from: Option<Timestamp>,
     ) -> Result<(), Refusal> {
         let open = first_changeable;
-        let has_closed = |row: &Root| row.first() < open(row) || self.machine == FIRST_MACHINE;
+        let has_closed = |row: &Root| row.first() < open(row) || !supports(self.machine, Feature::CatalogueRevisions);
         let later = &known[known.partition_point(|known| known.effective <= version.effective)..];
         let is_repriced = |row: &Root| {
             let until = later.iter().find(|next| next.is_for(row.name())).map_or(CycleId::LAST, |next| next.effective);

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::etags;
 use crate::account::directory::ALWAYS;
-use crate::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
 use crate::base::profile::ProfileChange;
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::machine::command::{Command, Done};
 use crate::machine::tests::test_shard::*;
 use crate::pricing::catalogue::Catalogue;
@@ -86,14 +86,14 @@ fn a_version_may_change_only_what_is_still_open() {
         (priced("2023-12", "3", Some("2024-10-10"), &[]), false),
     ];
     for (case, (version, is_allowed)) in cases.into_iter().enumerate() {
-        for machine in [SECOND_MACHINE, MACHINE_VERSION] {
+        for machine in [2, MACHINE_VERSION] {
             let mut shard = TestShard::under(machine, 1 << 20);
             shard.activate(priced("2024-01", "3", None, &[]), 2).unwrap();
             shard.activate(priced("2025-03", "4", None, &["new"]), 3).unwrap();
             shard.put("acme", "").unwrap();
             shard.stamp = time("2024-10-05");
             shard.close("acme", "2024-09");
-            let expected = (!is_allowed || machine == SECOND_MACHINE).then_some(Reason::EffectiveTooEarly);
+            let expected = (!is_allowed || machine == 2).then_some(Reason::EffectiveTooEarly);
             assert_eq!(shard.activate(version.clone(), 4).err(), expected, "case {case}, version {machine}");
         }
     }

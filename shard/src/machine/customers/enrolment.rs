@@ -10,12 +10,11 @@ use super::sign_up_start::Start;
 use super::versions::check_balances;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::profile::{CustomerProfile, ProfileChange};
 use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::rules::{Feature, supports};
 use crate::base::work::Work;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
 use crate::contract::standard::StandardContract;
 use crate::contract::terms::Contract;
@@ -29,7 +28,7 @@ pub use super::sign_up_start::MAIN_SUBSCRIPTION;
 pub use super::timing_warnings::sign_up_warning;
 
 #[doc(hidden)]
-pub const NEEDS_UPGRADE: &str = "a sign-up with `zone`, `day`, `at_once` or `trial_until` needs every node to run this \
+const NEEDS_UPGRADE: &str = "a sign-up with `zone`, `day`, `at_once` or `trial_until` needs every node to run this \
                                  release; finish the upgrade and try again";
 
 /// Customers of one entry: some 30 milliseconds, behind which usage waits.
@@ -48,7 +47,8 @@ impl State {
             self.check_has_profiles()?;
             self.check_has_locations(&enrolment.profiles)?;
         }
-        if self.machine < THIRD_MACHINE && !(enrolment.zone.is_default() && enrolment.dates.is_empty()) {
+        let has_dates = !enrolment.zone.is_default() || !enrolment.dates.is_empty();
+        if has_dates && !supports(self.machine, Feature::CustomerChanges) {
             return Err(Refusal::new(Reason::ResourceExhausted, NEEDS_UPGRADE));
         }
         let (profile, automatic) = self.profile_of(enrolment)?;
@@ -139,7 +139,7 @@ impl State {
         start.check_trial()?;
 
         // Nothing is refused from here on.
-        let (now, raises_events) = (self.stamp, self.machine >= THIRD_MACHINE);
+        let (now, raises_events) = (self.stamp, supports(self.machine, Feature::CustomerChanges));
         let live = self.slot_mut(slot, generation)?;
         new.catalogue = catalogue_number(live, &new.profile.catalogue);
         live.opens.push(new.first.ordinal());
@@ -215,7 +215,7 @@ fn check_same_profile(name: &AccountId, known: &CustomerProfile, fields: &Profil
 /// A customer that is there is the same one where all that the row says is so, with its first contract.
 fn check_same(known: &Root, mut new: PlainRoot, start: &Start, machine: u32) -> Result<(), Refusal> {
     let row = known.row();
-    let has_contract = if machine >= THIRD_MACHINE {
+    let has_contract = if supports(machine, Feature::CustomerChanges) {
         (new.first, new.day) = (start.first_cycle(&row), 1);
         start.has_contract(&row, new.contract().as_ref())
     } else {
@@ -240,9 +240,9 @@ fn check_same(known: &Root, mut new: PlainRoot, start: &Start, machine: u32) -> 
     } else {
         return Ok(());
     };
-    let advice = match machine {
-        FIRST_MACHINE => "an import cannot change an existing customer, so apply a document instead",
-        _ => "choose another id, or change the customer with 'subscriptions' or by applying a document",
+    let advice = match supports(machine, Feature::Profiles) {
+        false => "an import cannot change an existing customer, so apply a document instead",
+        true => "choose another id, or change the customer with 'subscriptions' or by applying a document",
     };
     let detail = format!("customer '{}' already exists with {difference}; {advice}", new.name);
     Err(Refusal::new(Reason::VersionConflict, detail))

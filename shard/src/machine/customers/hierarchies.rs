@@ -13,14 +13,13 @@ use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
 use crate::account::excerpt::nobody_to_change;
 use crate::account::tree::{Account, CountedUsage, Hierarchy};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
@@ -226,7 +225,8 @@ impl State {
     ) -> Result<Done, Refusal> {
         let mut document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
         check_newer_fields(&document, self.machine)?;
-        let catalogue = self.newest_catalogue(&document.root).filter(|_| self.machine >= THIRD_MACHINE);
+        let catalogue =
+            self.newest_catalogue(&document.root).filter(|_| supports(self.machine, Feature::CustomerChanges));
         let catalogue = catalogue.and_then(|(_, version)| self.compiled.get(&version.hash)).cloned();
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
@@ -288,7 +288,7 @@ impl State {
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
         check_prepayment_ids(row, &contract, effective, self.machine)?;
 
-        if self.machine > FIRST_MACHINE {
+        if supports(self.machine, Feature::Grants) {
             let catalogue_of = |cycle| self.catalogue_of(&hierarchy.catalogue, &document.root, cycle);
             check_unbilled_terms(row, &contract, effective, &catalogue_of)?;
         }

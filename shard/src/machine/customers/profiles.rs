@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 pub use super::profile_table::{ProfileHistory, ProfileVersion};
 use super::roots::Root;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, Slot};
 use crate::base::party::BillToDocument;
 use crate::base::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, ProfileChange};
 use crate::base::refusal::{Reason, Refusal};
-use crate::billing::body::bill::FIRST_MACHINE;
+use crate::base::rules::{Feature, supports};
 use crate::machine::command::Done;
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State, unknown_root};
@@ -94,7 +93,7 @@ impl State {
     pub(in crate::machine) fn mark_erased(&mut self, slot: Slot, number: u32) -> bool {
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
         let history = live.data.customer_profiles.get(number);
-        if self.machine < THIRD_MACHINE || history.is_erased {
+        if !supports(self.machine, Feature::Locations) || history.is_erased {
             return false;
         }
         live.thaw();
@@ -103,7 +102,7 @@ impl State {
     }
 
     pub(super) fn check_has_locations(&self, changes: &[ProfileChange]) -> Result<(), Refusal> {
-        if self.machine < THIRD_MACHINE && changes.iter().any(ProfileChange::has_location) {
+        if !supports(self.machine, Feature::Locations) && changes.iter().any(ProfileChange::has_location) {
             return Err(Refusal::new(Reason::ResourceExhausted, LOCATION_NEEDS_UPGRADE));
         }
         Ok(())
@@ -111,7 +110,7 @@ impl State {
 
     /// The rejection is retryable, because a node proposes profiles only when the shard is about to be upgraded.
     pub(super) fn check_has_profiles(&self) -> Result<(), Refusal> {
-        if self.machine == FIRST_MACHINE {
+        if !supports(self.machine, Feature::Profiles) {
             let detail = "sign-ups and profiles are available when the cluster has finished its upgrade; try again";
             return Err(Refusal::new(Reason::ResourceExhausted, detail));
         }

@@ -1,7 +1,6 @@
 //! Chooses the version of a customer's profile that fits the tax of a bill.
 
 use super::profile_table::ProfileHistory;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::profile::CustomerProfile;
 use crate::base::residence::Residence;
 use crate::billing::body::bill::BillBody;
@@ -17,7 +16,7 @@ impl View {
     pub fn taxed_recipient(&self, body: &BillBody, number: u64) -> u64 {
         let basis = body.contract.as_ref().map(|contract| &contract.basis);
         basis
-            .filter(|basis| basis.residence != Residence::default() && body.credit_rules() >= THIRD_MACHINE)
+            .filter(|basis| basis.residence != Residence::default() && body.credit_rules().prints_details)
             .and_then(|basis| last_fitting_bill(&self.profile_history(&body.root).ok()?, basis, number))
             .unwrap_or(number)
     }

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::ClauseId;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
 use crate::billing::invoicing::kind::Cause;
 use crate::contract::terms::{Contract, Mechanism};
@@ -19,7 +19,7 @@ pub(super) fn check_prepayment_ids(
     machine: u32,
 ) -> Result<(), Refusal> {
     let mut new_ids = prepayment_ids(contract);
-    if machine < THIRD_MACHINE || new_ids.is_empty() {
+    if !supports(machine, Feature::ReservedNames) || new_ids.is_empty() {
         return Ok(());
     }
     if let Some(replaced) = row.contract_at(effective).and_then(|version| version.compile().ok()) {

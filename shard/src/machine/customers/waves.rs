@@ -4,8 +4,8 @@ use super::catalogues::check_not_pending;
 use crate::account::document::HierarchyDocument;
 use crate::base::id::{AccountId, WaveName};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::Inputs;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, State, newest, unknown_root};
@@ -15,7 +15,7 @@ impl State {
     /// A customer can only join a wave that its catalogue lists, since a typing error would keep it in shadow.
     pub(super) fn check_wave(&self, document: &HierarchyDocument, current: Option<&WaveName>) -> Result<(), Refusal> {
         let joined = document.wave_after(current).filter(|wave| Some(wave) != current);
-        if self.machine == FIRST_MACHINE && (joined.is_some() || document.cycles.live_from.is_some()) {
+        if !supports(self.machine, Feature::Migration) && (joined.is_some() || document.cycles.live_from.is_some()) {
             let detail = "shadow billing is available when the cluster has finished its upgrade; try again";
             return Err(Refusal::new(Reason::ResourceExhausted, detail));
         }

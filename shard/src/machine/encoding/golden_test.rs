@@ -23,6 +23,7 @@ use crate::base::hash::{Hash, hex};
 use crate::base::id::{ShardId, Slot};
 use crate::base::money::Money;
 use crate::base::profile::ProfileChange;
+use crate::base::rules::MACHINE_VERSION;
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::BillBody;
 use crate::billing::body::codec::{body_hash, decode, encode};
@@ -42,7 +43,7 @@ use crate::machine::numbering::register::{NumberRange, Reservation, Reservations
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::plain::plain_fold::DoubleFold;
 use crate::machine::records::ArchiveCommand;
-use crate::machine::state::{MACHINE_VERSION, State};
+use crate::machine::state::State;
 use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
 use crate::machine::tests::test_bill_store::TestBillStore;
 use crate::machine::tests::test_shard::*;
@@ -378,7 +379,7 @@ impl Replay {
             let cycles = view.cycles(root).unwrap();
             let (billed, others) = cycles.refund_of(cycle, asked).unwrap();
             let others: Vec<BillBody> = others.iter().map(|hash| self.bodies[hash].clone()).collect();
-            let body = refund_under(machine, &self.bodies[&billed], &others, &cycles.posted(), asked);
+            let body = refund_under(machine, &self.bodies[&billed], &others, &cycles.posted(), asked).unwrap();
             return self.compare(agreed, body.into_iter().collect());
         }
         let archive = view.archives_of(root, cycle).map(|hashes| self.archives[&hashes[0]].as_slice());

@@ -24,15 +24,15 @@ use super::wire_state;
 use super::wire_values::{cycle, hash, slot, text};
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, MeterId, ShardId};
+use crate::base::rules::{FIRST_MACHINE, MACHINE_VERSION};
 use crate::base::time::Timestamp;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::metering::epochs::{Epochs, LatestEpoch};
 use crate::machine::moves::migration_table::{ArrivingSlots, SlotMigrations};
 use crate::machine::plain::plain_root::Profiles;
 use crate::machine::query::View;
 use crate::machine::records::Outbox;
 use crate::machine::records::wire::OutboxPart;
-use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, State};
+use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, PendingCatalogue, State};
 use crate::placement::SLOTS;
 use crate::usage::id_runs::{IdRun, IdRuns};
 

@@ -9,8 +9,8 @@ use crate::base::location::Location;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::residence::Residence;
+use crate::base::rules::{machine_from_wire, machine_to_wire};
 use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
 use crate::billing::invoicing::kind::{Cause, Kind, OneOff, OneOffLine, Refund, Void};
 use crate::contract::balance::BalanceKey;
@@ -280,8 +280,7 @@ pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
         residence: inputs.residence.code(),
         location: inputs.location.code().to_owned(),
         is_shadow: inputs.is_shadow,
-        // None was written before there was a second.
-        machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
+        machine: machine_to_wire(inputs.machine),
     }
 }
 
@@ -292,7 +291,7 @@ pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, 
         version => Some((version, hash(&inputs.contract_hash)?)),
     };
     let (catalogue_version, catalogue_hash) = (inputs.catalogue_version, hash(&inputs.catalogue_hash)?);
-    let machine = inputs.machine.max(FIRST_MACHINE);
+    let machine = machine_from_wire(inputs.machine);
     Ok(Inputs {
         catalogue_version,
         catalogue_hash,

@@ -10,10 +10,10 @@ use xxhash_rust::xxh3::Xxh3;
 #[cfg(test)]
 use super::timetable::Timetable;
 use super::timetable::{FOLDING, NEVER, NOW};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Slot};
 use crate::base::money::Money;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, HOUR, MINUTE, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::newest_counting;
@@ -215,7 +215,7 @@ impl LiveSlot {
             let is_billing = row.cycles.closing().is_some() || row.cycles.run.is_some();
             let (plan, next_purchase) = if is_billing { (row.plan(now), NEVER) } else { catalogues.plan_of(row, now) };
             let billing = row.due(plan, now);
-            let next_event = (billing.is_none() && machine >= THIRD_MACHINE)
+            let next_event = (billing.is_none() && supports(machine, Feature::CustomerChanges))
                 .then(|| row.subscription_events_due(now, &|cycle| catalogues.of(row, cycle)))
                 .flatten()
                 .unwrap_or(NEVER);

@@ -7,9 +7,10 @@ use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
-use crate::billing::body::bill::{BillBody, FIRST_MACHINE, postings};
+use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::cycle::{BillHash, post};
@@ -84,7 +85,7 @@ impl FoldSource {
         FoldInput {
             hierarchy: &self.hierarchy,
             cycle: self.cycle,
-            machine: self.machine,
+            rules: Rules::of(self.machine),
             catalogue: &self.catalogue,
             contract: self.contract.as_ref().map(|contract| &*contract.contract),
             counters: self.counters.iter().map(FoldCounter::borrowed).collect(),
@@ -186,11 +187,19 @@ impl FoldSource {
     }
 
     fn rate(&self, earlier: &[BillBody], void: Option<(&Void, &[BillBody])>) -> Result<RunDocuments, FoldError> {
-        let run = RatingRun { kind: self.kind, earlier, void, credit_rules: self.credit_rules.unwrap_or(self.machine) };
+        let run = RatingRun {
+            kind: self.kind,
+            earlier,
+            void,
+            credit_rules: Rules::of(self.credit_rules.unwrap_or(self.machine)),
+        };
         let (mut bodies, unpriced) = run.documents(self.input())?;
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
         let has_all_usage = matches!(self.kind, Kind::Anniversary | Kind::Correction | Kind::Reissue);
-        Ok(RunDocuments { bodies, unpriced: (has_all_usage && self.machine > FIRST_MACHINE).then_some(unpriced) })
+        Ok(RunDocuments {
+            bodies,
+            unpriced: (has_all_usage && supports(self.machine, Feature::CatalogueRevisions)).then_some(unpriced),
+        })
     }
 }
 

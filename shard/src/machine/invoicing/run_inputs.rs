@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::CatalogueName;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::billing::invoicing::cycle::{BillingRun, Inputs, Step};
 use crate::billing::invoicing::kind::{Cause, OneOff, Void};
 use crate::contract::document::ClauseDocument;
@@ -45,7 +44,7 @@ impl RunContext<'_> {
     /// Starts a run. A rejection may leave `row` half changed, so the caller passes a copy.
     pub fn start(&self, row: &mut RootRow, cycle: CycleId, cause: &Cause) -> Result<Step<BillingRun>, Refusal> {
         if matches!(cause, Cause::Void(_) | Cause::OneOff(_)) {
-            if self.machine == FIRST_MACHINE {
+            if !supports(self.machine, Feature::VoidsAndOneOffs) {
                 let detail = "voids and one-off invoices need every node to run this release; finish the upgrade first";
                 return Err(Refusal::new(Reason::InvalidValue, detail));
             }
@@ -66,7 +65,7 @@ impl RunContext<'_> {
             _ => self.run(row, cycle, cause.clone()),
         };
         if let Cause::OneOff(one_off) = cause
-            && self.machine >= THIRD_MACHINE
+            && supports(self.machine, Feature::ReservedNames)
         {
             row.use_reference(one_off)?;
         }
@@ -93,18 +92,19 @@ impl RunContext<'_> {
             let [added, billed] = [&version.hash, &inputs.catalogue_hash].map(|hash| self.blobs.catalogue(hash));
             added.zip(billed).is_some_and(|(added, billed)| {
                 let period = row.hierarchy.calendar.period(cycle);
-                added.extends(&billed) || self.machine >= THIRD_MACHINE && added.extends_during(&billed, &period)
+                added.extends(&billed)
+                    || supports(self.machine, Feature::DatedPrices) && added.extends_during(&billed, &period)
             })
         };
         if let Some(version) = self
             .version(row, cycle)
-            .filter(|_| cause.takes_late_usage() && self.machine > FIRST_MACHINE)
+            .filter(|_| cause.takes_late_usage() && supports(self.machine, Feature::CatalogueRevisions))
             .filter(adds_prices)
         {
             (inputs.catalogue_version, inputs.catalogue_hash) = (version.version, version.hash);
         }
-        let is_older = (inputs.machine + 1..=self.machine).contains(&THIRD_MACHINE);
-        let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(THIRD_MACHINE);
+        let is_older = Rules::of(self.machine).has_open_items() && !Rules::of(inputs.machine).has_open_items();
+        let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(self.machine);
         BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
     }
 
@@ -120,7 +120,7 @@ impl RunContext<'_> {
         if let Some(json) = &void.contract {
             let before = row.clone();
             row.correct_contract(cycle, json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
-            if self.machine >= THIRD_MACHINE {
+            if supports(self.machine, Feature::LastingCorrections) {
                 row.correct_amendments(cycle, &before)?;
             }
         }

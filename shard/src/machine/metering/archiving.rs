@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::counting::Addition;
 use super::record::{Record, RecordName};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::machine::command::{Done, Effect};
 use crate::machine::invoicing::contents::ContentId;
@@ -105,7 +105,7 @@ impl State {
         command: &ArchiveCommand,
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
-        if self.machine < THIRD_MACHINE {
+        if !supports(self.machine, Feature::UsageArchive) {
             let detail = "the usage archive needs every node to run this release; finish the upgrade and try again";
             return Err(Refusal::new(Reason::ResourceExhausted, detail));
         }

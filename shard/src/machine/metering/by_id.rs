@@ -8,8 +8,8 @@ use super::ingest::SegmentCounter;
 use super::read_ahead::RECORDS_AHEAD;
 use super::record::{Record, RecordName, id_reused};
 use super::target::Target;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{HOUR, Timestamp};
 use crate::machine::command::Verdict;
 use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
@@ -64,7 +64,7 @@ impl SegmentCounter<'_> {
         if let Some(known) = store.find(self.live, owner, key) {
             let is_sealed = || store.is_sealed(self.live, IdEntry { key, series, content });
             if (known.series, known.content) == (series, content)
-                || self.catalogues.machine >= THIRD_MACHINE && is_sealed()
+                || supports(self.catalogues.machine, Feature::StrictRecordIds) && is_sealed()
             {
                 return Ok(Verdict::Duplicate);
             }

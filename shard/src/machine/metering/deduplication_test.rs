@@ -1,6 +1,6 @@
 //! Usage that comes again: recognised by number or id, counted once, or refused without a trace.
 
-use crate::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::{HOUR, Timestamp};
 use crate::machine::command::*;
 use crate::machine::moves::slot_migration_test::restore;
@@ -323,7 +323,7 @@ fn ids_of_one_customer_do_not_block_numbered_usage_of_its_neighbours() {
         shard
     };
     let both = |first| [rows(neighbour, first, &[10]), rows(tenant, first + 1, &[10])].concat();
-    assert_eq!(with_ids_of_tenant(SECOND_MACHINE).send(tenant, "p", SEQUENCED, &both(1)), "whole: PRODUCER_KIND");
+    assert_eq!(with_ids_of_tenant(2).send(tenant, "p", SEQUENCED, &both(1)), "whole: PRODUCER_KIND");
 
     let mut shard = with_ids_of_tenant(MACHINE_VERSION);
     assert_eq!(shard.send(tenant, "p", SEQUENCED, &both(1)), "1 accepted, 1 PRODUCER_KIND");

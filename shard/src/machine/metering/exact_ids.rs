@@ -1,9 +1,9 @@
 //! Decides from when a customer's `unique` meters compare ids as written. Before machine version 3, senders reduce an
 //! id such as `007` to its number. A cycle that may hold such numbers keeps that rule, or one id would count twice.
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::AccountId;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State};
@@ -45,7 +45,7 @@ impl View {
 }
 
 fn exact_ids_from(machine: u32, data: Option<&SlotData>, customer: &AccountId) -> Timestamp {
-    if machine < THIRD_MACHINE {
+    if !supports(machine, Feature::ExactIds) {
         return Timestamp::END;
     }
     let Some(data) = data.filter(|data| data.exact_ids_since > 0) else { return Timestamp::FIRST };
@@ -78,8 +78,8 @@ mod tests {
             let row = Row { number: 1, key: key("acme", "users"), scale: 0, quantity: 7, start, corrects: false };
             assert_eq!(shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &[row]), "1 accepted");
         }
-        assert_eq!(shard.state.exact_ids_from(&acme) == Ok(Timestamp::END), machine < THIRD_MACHINE);
-        shard.ok(Command::UpgradeStateMachine { version: THIRD_MACHINE });
+        assert_eq!(shard.state.exact_ids_from(&acme) == Ok(Timestamp::END), !supports(machine, Feature::ExactIds));
+        shard.ok(Command::UpgradeStateMachine { version: Feature::ExactIds.since() });
 
         let mut parts = Vec::new();
         shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));

@@ -10,19 +10,18 @@ use super::first_use::FIRST_USE_STEPS;
 use super::id_store::IdStore;
 use super::read_ahead::SEGMENTS_TOGETHER;
 use super::record::Record;
-use super::sealing::SEALING_MACHINE;
 use super::seller_limits::Catalogues;
 use super::target::{Target, account_of, unknown_account};
 use super::window::Window;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::Timestamp;
 use crate::machine::authorization::holds::UnheldRecords;
 use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, UsageNotes, Verdict, VerdictRange};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
 use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
-use crate::usage::last_totals::{RESTATING_MACHINE, not_supported_yet};
+use crate::usage::last_totals::not_supported_yet;
 use crate::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment};
 
 /// Segments ahead whose slots are read before their turn.
@@ -43,10 +42,10 @@ impl State {
         let has_totals = |batch: &Batch<'_>| batch.segments.iter().any(|segment| segment.totals_as_of.is_some());
         let batch = match Batch::read(bytes) {
             // An older binary cannot read such a batch, so it must change nothing here either.
-            Ok(batch) if self.machine < RESTATING_MACHINE && has_totals(&batch) => {
+            Ok(batch) if !supports(self.machine, Feature::RestatedTotals) && has_totals(&batch) => {
                 return BatchVerdict { refused: Some(not_supported_yet()), slot_epoch, segments: Vec::new() };
             }
-            Ok(_) if self.machine < THIRD_MACHINE && bytes[0] >= PROPERTIES_FORMAT => {
+            Ok(_) if !supports(self.machine, Feature::UsageArchive) && bytes[0] >= PROPERTIES_FORMAT => {
                 let detail = "records with `properties` need every node to run this release; finish the upgrade first";
                 let refused = Some(Refusal::new(Reason::InvalidValue, detail));
                 return BatchVerdict { refused, slot_epoch, segments: Vec::new() };
@@ -92,7 +91,8 @@ impl State {
         }
 
         // Sealing comes last, so that it cannot outdate the search for this batch.
-        if self.machine >= SEALING_MACHINE && batch.segments.iter().any(|segment| segment.mode == Mode::ById) {
+        if supports(self.machine, Feature::IdsOnDisk) && batch.segments.iter().any(|segment| segment.mode == Mode::ById)
+        {
             self.seal_ids(effects);
         }
         verdict
@@ -145,13 +145,14 @@ impl State {
         let by_id = segment.mode == Mode::ById;
         let producer = live.data.deduplication.producer(&live.deduplication_index, segment.producer);
         // A token for one customer can send ids under any producer name, so ids bind the name for that customer only.
-        let has_ids = self.machine >= THIRD_MACHINE && live.deduplication_index.recent.has_producer(segment.producer);
+        let has_ids = supports(self.machine, Feature::StrictRecordIds)
+            && live.deduplication_index.recent.has_producer(segment.producer);
         match (segment.records, has_ids) {
             (0, _) => (),
             (_, true) => live.data.deduplication.check_room(producer, by_id)?,
             (_, false) => live.data.deduplication.check_kind(producer, segment.producer, by_id)?,
         }
-        let is_sealing = self.machine >= SEALING_MACHINE;
+        let is_sealing = supports(self.machine, Feature::IdsOnDisk);
         match (by_id && segment.totals_as_of.is_none(), is_sealing) {
             (true, true) => self.check_searched(live, segment, notes.findings.searched_for(at))?,
             (true, false) => self.check_id_room(segment)?,

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::ingest::SegmentCounter;
 use super::seller_limits::Catalogues;
 use crate::base::calendar::Calendar;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::id::{AccountId, CatalogueName, MeterId};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::newest_counting;
 use crate::machine::customers::roots::Root;
@@ -69,7 +69,8 @@ impl Catalogues<'_> {
     /// Rejects late usage that the catalogue version of its cycle's cutoff cannot rate. Only a customer's last cycle
     /// can close before a version that applies to it.
     pub(super) fn check_billable(&self, root: &Root, cycle: u32, meter: &MeterRow) -> Result<(), Refusal> {
-        let last = root.last().filter(|last| last.ordinal() == cycle && self.machine >= THIRD_MACHINE);
+        let last =
+            root.last().filter(|last| last.ordinal() == cycle && supports(self.machine, Feature::LastCycleCheck));
         let Some(last) = last else { return Ok(()) };
         let row = root.peek();
         let billed = row.cycles.find(last).and_then(|cut| self.compiled.get(&cut.inputs.catalogue_hash));

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::target::account_of;
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{HOUR, SECOND, Timestamp};
 use crate::machine::command::{Done, Effect};
 use crate::machine::invoicing::contents::ContentId;
@@ -21,9 +21,6 @@ use crate::usage::id_runs::{IdFindings, IdProbe, IdRun, IdRuns, UsageSecond, enc
 use crate::usage::ids::{IdEntry, IdIndex, id_owner, key_of, producer_hash};
 use crate::usage::recent_ids::{RecentId, RecentIndex, SealMark};
 use crate::usage::segment::{Batch, Mode, Segment};
-
-/// The first machine version that seals ids instead of dropping them.
-pub const SEALING_MACHINE: u32 = 2;
 
 /// Ids in one run. Sealing them takes some milliseconds, during which the shard's usage waits.
 const RUN_IDS_MAX: u64 = 1 << 16;
@@ -78,7 +75,7 @@ impl State {
     /// The records of a batch that must be looked up in runs. The state may be older than the one that applies the
     /// batch, because applying checks the runs that were added in between.
     pub fn id_search(&self, batch: &Batch<'_>) -> IdSearch {
-        let compares_all = self.machine >= THIRD_MACHINE;
+        let compares_all = supports(self.machine, Feature::StrictRecordIds);
         let mut search = IdSearch { runs: self.id_runs.clone(), compares_all, ..IdSearch::default() };
         let has_ids = |segment: &Segment<'_>| segment.mode == Mode::ById && segment.totals_as_of.is_none();
         for (at, segment) in (0..).zip(&batch.segments).filter(|(_, segment)| has_ids(segment)) {
@@ -213,7 +210,7 @@ impl State {
     /// Starts counting the ids of a slot, and takes over the runs that it carries.
     pub(in crate::machine) fn adopt_ids(&mut self, slot: u16) {
         let Some(live) = self.slots[usize::from(slot)].as_deref_mut() else { return };
-        if self.machine >= SEALING_MACHINE {
+        if supports(self.machine, Feature::IdsOnDisk) {
             convert_hours(live);
         }
         self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
@@ -267,7 +264,7 @@ fn add_probes(live: &LiveSlot, segment: &Segment<'_>, machine: u32, probes: &mut
             let customer = data.series.members[member as usize].root;
             if recent.sealed(index, id_owner(producer, customer)).is_some_and(|sealed| second <= sealed.until) {
                 let key = key_of(segment.producer, customer, id);
-                let is_other = |known: RecentId| machine >= THIRD_MACHINE && known.second != second;
+                let is_other = |known: RecentId| supports(machine, Feature::StrictRecordIds) && known.second != second;
                 if recent.find_with_time(index, key).is_none_or(is_other) {
                     probes.push(IdProbe { slot: segment.slot, second, key: run_key(segment.slot, key) });
                 }

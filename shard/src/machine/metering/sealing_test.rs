@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::{DAY, HOUR, Timestamp};
 use crate::machine::command::{Command, Done, UsageNotes};
 use crate::machine::moves::slot_migration_test::{empty, move_all, restore};
-use crate::machine::state::MACHINE_VERSION;
 use crate::machine::tests::test_shard::*;
 use crate::usage::ids::ID_BYTES;
 use crate::usage::segment_writer::{HeadMode, Writer};

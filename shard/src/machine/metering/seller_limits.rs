@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::machine::state::{CatalogueVersion, LiveSlot, SlotData};
 use crate::pricing::catalogue::{Catalogue, Meter};
 use crate::pricing::sellers::{COMMISSION, MARKETPLACE, PROCEEDS};
@@ -30,7 +30,7 @@ impl Catalogues<'_> {
         let is_earnings = *meter.service == *MARKETPLACE
             && [PROCEEDS, COMMISSION].contains(&&*meter.usage_type)
             && catalogue.meters().iter().any(|other| other.service == meter.service && *other.usage_type == *PROCEEDS);
-        if !is_earnings || self.machine < THIRD_MACHINE {
+        if !is_earnings || !supports(self.machine, Feature::SellerLimits) {
             return Ok(());
         }
         let detail = format!(
@@ -71,7 +71,7 @@ impl Catalogues<'_> {
 
     /// Before machine version 3, all usage shares the operator's limits.
     fn seller_of(&self, data: &SlotData, meter: u16) -> Option<&AccountId> {
-        let (catalogue, meter) = self.newest(data, meter).filter(|_| self.machine >= THIRD_MACHINE)?;
+        let (catalogue, meter) = self.newest(data, meter).filter(|_| supports(self.machine, Feature::SellerLimits))?;
         catalogue.seller_of(&meter.service)
     }
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::seller_limits::Catalogues;
-use crate::base::formats::{MACHINE_VERSION, SECOND_MACHINE};
+use crate::base::rules::MACHINE_VERSION;
 use crate::machine::command::Command;
 use crate::machine::state::State;
 use crate::machine::tests::test_shard::*;
@@ -35,7 +35,7 @@ fn record(number: u64, service: &str, usage_type: &str, operation: &str) -> Row 
 
 #[test]
 fn records_cannot_write_earnings_even_into_an_existing_counter() {
-    let mut shard = market(SECOND_MACHINE);
+    let mut shard = market(2);
     let records = |first| {
         Vec::from_iter(
             (first..)
@@ -56,7 +56,7 @@ fn records_cannot_write_earnings_even_into_an_existing_counter() {
 
 #[test]
 fn a_seller_fills_only_its_own_limit_of_series() {
-    let (mut shard, max) = (market(SECOND_MACHINE), u64::from(SERIES_PER_ACCOUNT_MAX));
+    let (mut shard, max) = (market(2), u64::from(SERIES_PER_ACCOUNT_MAX));
     let flood = Vec::from_iter((1..=max).map(|number| record(number, "db", "bytes", &number.to_string())));
     for batch in flood.chunks(10_000) {
         assert_eq!(shard.send("acme", "p", IN_ORDER, batch), "10000 accepted");

@@ -108,7 +108,7 @@ fn expected(records: &[LevelRow], kind: &str, month: usize) -> i128 {
 
 #[test]
 fn a_level_is_its_accounts_wherever_that_goes() {
-    for seed in 0..200 {
+    for seed in crate::sample::seeds(200) {
         let mut draw = Draw::new(seed);
         let mut shard = both();
         // Who has it in each month.

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use super::migration_table::ArrivingSlots;
 use crate::base::id::{CatalogueName, Slot};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Feature;
 use crate::machine::command::{CatalogueVersion, Done, Effect, MigrationManifest};
 use crate::machine::encoding::snapshot::SlotsReader;
 use crate::machine::encoding::snapshot_slot::write_slot_with_checksums;
-use crate::machine::metering::sealing::SEALING_MACHINE;
 use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, State};
 use crate::placement::{SLOTS, SlotRange};
@@ -301,7 +301,7 @@ impl State {
 
         // Queues of ids come only from a shard that has upgraded, which proves that every node supports the version.
         if read.values().any(|live| live.data.deduplication.recent.queues().next().is_some()) {
-            self.upgrade(SEALING_MACHINE);
+            self.upgrade(Feature::IdsOnDisk.since());
         }
         for (slot, live) in read {
             self.slots[usize::from(slot)] = Some(live);

@@ -3,12 +3,13 @@
 
 use crate::base::id::{ShardId, Slot};
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::kind::Cause;
 use crate::machine::command::*;
 use crate::machine::encoding::codec::{decode_entry, encode_commands};
 use crate::machine::encoding::snapshot::ARRIVING_SECTION;
-use crate::machine::state::{MACHINE_VERSION, State};
+use crate::machine::state::State;
 use crate::machine::tests::test_shard::*;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::usage::segment_writer::HeadMode;

@@ -3,8 +3,8 @@
 use super::request::{OffboardingAction, OffboardingRequest};
 use super::{deletion, end};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{DAY, Timestamp};
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::{Done, Effect};
 use crate::machine::state::{State, unknown_root};
 use crate::placement::slot_of;
@@ -15,7 +15,7 @@ impl State {
         OffboardingRequest { root, action }: &OffboardingRequest,
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
-        if self.machine == FIRST_MACHINE {
+        if !supports(self.machine, Feature::Profiles) {
             let detail = "this request needs every node to run this release; finish the upgrade first";
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::plain_issue::Issuer;
-use super::plain_root::{GENERAL_MACHINE, PlainCut};
+use super::plain_root::PlainCut;
 use crate::account::document::{Close, Grace};
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{CutRequest, Cycles};
 use crate::books::storage::slot_books::PlainItems;
@@ -83,7 +83,7 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let due = live.data.roots.plain().filter(|(_, plain)| cohorts.binary_search(&Cohort::of(plain)).is_ok());
-        let most = if machine >= GENERAL_MACHINE { GENERAL_CUT_MAX } else { PLAIN_CUT_MAX };
+        let most = if supports(machine, Feature::GeneralClose) { GENERAL_CUT_MAX } else { PLAIN_CUT_MAX };
         let due: Vec<u32> = due.take(most).map(|(number, _)| number).collect();
 
         // Customers on the same catalogue version share what the cut fixes.
@@ -128,7 +128,10 @@ impl State {
 
         live.thaw();
         let is_general = |data: &SlotData| {
-            data.roots.plain().find_map(|(_, own)| own.cut.as_ref()).is_some_and(|cut| cut.machine >= GENERAL_MACHINE)
+            data.roots
+                .plain()
+                .find_map(|(_, own)| own.cut.as_ref())
+                .is_some_and(|cut| supports(cut.machine, Feature::GeneralClose))
         };
         let (bills, numbers) = match numbered {
             None => (bills, Vec::new()),
@@ -148,7 +151,7 @@ impl State {
         // Under machine version 1, a bill without an archive is kept as sums, so its counters must be nothing else.
         let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
         let of_cut = live.data.roots.plain().filter_map(|(number, plain)| {
-            let is_general = plain.cut.as_ref()?.machine >= GENERAL_MACHINE;
+            let is_general = supports(plain.cut.as_ref()?.machine, Feature::GeneralClose);
             while bills.next_if(|bill| bill.number < number).is_some() {}
             let fits = |own: &&PlainBill| is_general || own.archive.is_some() || live.data.month_sums(plain, &mut sums);
             Some((number, bills.next_if(|bill| bill.number == number).filter(fits)))
@@ -242,7 +245,7 @@ impl SlotData {
 
     pub(super) fn count_plain_bills(&mut self, cycle: CycleId, (bills, in_shadow): (usize, usize), machine: u32) {
         *Arc::make_mut(&mut self.plain_bills).entry(cycle).or_default() += bills as u64;
-        if in_shadow > 0 && machine >= THIRD_MACHINE {
+        if in_shadow > 0 && supports(machine, Feature::ShadowBillCount) {
             *Arc::make_mut(&mut self.plain_shadow_bills).entry(cycle).or_default() += in_shadow as u64;
         }
     }

@@ -12,13 +12,14 @@ use prost::Message as _;
 use super::fold_result::{POSTING_BYTES_MAX, posting_bytes, sale_bytes};
 use super::plain_page::{ClosedRow, unreadable};
 use super::plain_rating::CorrectionBasis;
-use super::plain_root::{GENERAL_MACHINE, PLAIN_RECORD, PlainRoot, STANDARD_VERSION};
+use super::plain_root::{PLAIN_RECORD, PlainRoot, STANDARD_VERSION};
 use super::plain_writers::PlainWriters;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::packed::Pack as _;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::is_climbed;
 use crate::billing::body::bill::{BillBody, postings};
@@ -42,7 +43,7 @@ use crate::machine::state::{Blobs, RootRow, SlotData};
 impl PlainRoot {
     /// Whether the cycle before its cut one has late usage, and is nothing but a row.
     pub(super) fn can_be_corrected_in_bulk(&self) -> bool {
-        let is_general = || self.cut.as_ref().is_some_and(|cut| cut.machine >= GENERAL_MACHINE);
+        let is_general = || self.cut.as_ref().is_some_and(|cut| supports(cut.machine, Feature::GeneralClose));
         self.late_due() > 0 && is_general() && !self.has_own_terms() && self.carried().latest == PLAIN_RECORD
     }
 }

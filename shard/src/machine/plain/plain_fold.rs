@@ -7,12 +7,13 @@ use std::sync::Arc;
 pub use super::fold_result::{DoubleFold, PlainFold};
 use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes, sale_bytes};
 use super::plain_corrections::ClosedRows;
-use super::plain_root::{GENERAL_MACHINE, PlainRoot};
+use super::plain_root::PlainRoot;
 pub use super::plain_writers::PlainWriters;
 use super::plain_writers::unless_failed;
 use super::v1;
 use crate::base::id::Slot;
 use crate::base::money::Money;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
 use crate::billing::body::bill::postings;
 use crate::billing::body::codec::body_hash;
@@ -130,7 +131,10 @@ impl View {
         data.touch_plain(cycle);
         let takes = |plain: &PlainRoot| plain.cut.is_some() && plain.series <= PLAIN_SERIES_MAX;
         let mut customers: Vec<(u32, &PlainRoot)> = data.roots.plain().filter(|(_, plain)| takes(plain)).collect();
-        if customers.first().and_then(|(_, plain)| plain.cut.as_ref()).is_some_and(|cut| cut.machine < GENERAL_MACHINE)
+        if customers
+            .first()
+            .and_then(|(_, plain)| plain.cut.as_ref())
+            .is_some_and(|cut| !supports(cut.machine, Feature::GeneralClose))
         {
             return v1::fold(self, data, &customers, (blobs, double), &mut writers.v1);
         }

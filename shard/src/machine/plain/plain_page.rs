@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::plain_extras::unpack_carried;
 use super::plain_rating::Rater;
-use super::plain_root::{GENERAL_MACHINE, PlainCut, PlainRoot, Profile, Profiles};
+use super::plain_root::{PlainCut, PlainRoot, Profile, Profiles};
 use super::v1;
 use crate::base::hash::{Hash, hex};
 use crate::base::id::Currency;
@@ -22,6 +22,7 @@ use crate::base::money::Money;
 use crate::base::numbering::NumberPattern;
 use crate::base::packed::{Pack, Unpacker, hash_bytes};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::postings;
 use crate::billing::body::codec::{body_hash, encode};
@@ -80,7 +81,7 @@ impl RowWriter {
         row.signed(bill.payable.0);
         row.bytes(hash_bytes(&bill.archive));
 
-        let is_general = plain.cut.as_ref().is_some_and(|cut| cut.machine >= GENERAL_MACHINE);
+        let is_general = plain.cut.as_ref().is_some_and(|cut| supports(cut.machine, Feature::GeneralClose));
         let has_details = is_general && (plain.extras.is_some() || bill.details.is_some());
         if has_details || number.is_some() {
             let mut details = if has_details { details_of(plain, bill, corrected) } else { RowDetails::default() };
@@ -224,7 +225,7 @@ impl PlainPage {
     pub(super) fn row<'a>(&self, mut row: Unpacker<'a>) -> Result<PlainRow<'a>, &'static str> {
         let (root, body, payable) = (PackedRoot::read(&mut row)?, row.hash()?, Money(row.signed()?));
         let cut = root.cut.and_then(|at| self.terms.cuts.get(at)).ok_or("a customer's row has no cycle cutoff")?;
-        let (archive, is_general) = (row.hash()?, cut.machine >= GENERAL_MACHINE);
+        let (archive, is_general) = (row.hash()?, supports(cut.machine, Feature::GeneralClose));
         let details = RowDetails::decode(if is_general { row.bytes()? } else { &[] });
         let details = details.map_err(|_| "the details of a customer's row are damaged")?;
         Ok(PlainRow { root, body, payable, archive, is_general, details, counters: row })
@@ -309,7 +310,7 @@ impl ClosedRow {
 
     /// Whether the general fold makes its bill from the row alone.
     pub fn is_folded_again(&self) -> bool {
-        self.has_counters() && self.cut().machine >= GENERAL_MACHINE
+        self.has_counters() && supports(self.cut().machine, Feature::GeneralClose)
     }
 
     /// The record that an exception would have stored.

@@ -12,6 +12,7 @@ use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::body::bill::BillBody;
@@ -130,7 +131,7 @@ impl Rater {
         let input = FoldInput {
             hierarchy: &terms.hierarchy,
             cycle,
-            machine: cut.machine,
+            rules: Rules::of(cut.machine),
             catalogue,
             contract: terms.contract.as_ref(),
             counters: borrowed,

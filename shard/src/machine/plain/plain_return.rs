@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes};
 use super::plain_extras::{OwnDocuments, pack_carried};
-use super::plain_root::{GENERAL_MACHINE, PlainRoot, Profiles, STANDARD_VERSION};
+use super::plain_root::{PlainRoot, Profiles, STANDARD_VERSION};
 use crate::account::directory::{ALWAYS, Membership};
 use crate::account::tree::Hierarchy;
 use crate::base::id::Slot;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::{Chain, Phase, ScheduleProgress};
 use crate::billing::invoicing::history::RECORD_BYTES_MAX;
@@ -118,7 +119,7 @@ impl SlotData {
     /// Whether an exception becomes plain again before a cycle is cut for it.
     pub(in crate::machine) fn can_compact(&self, customer: &Root, cycle: CycleId, machine: u32) -> bool {
         let root = customer.name();
-        machine >= GENERAL_MACHINE
+        supports(machine, Feature::GeneralClose)
             && customer.open() == cycle
             && customer.series() <= PLAIN_SERIES_MAX
             && (customer.summary().is_some_and(|summary| summary.may_become_plain)

@@ -24,9 +24,6 @@ use crate::contract::standard::StandardContract;
 use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow, starts_in_shadow};
 use crate::pricing::catalogue::Catalogue;
 
-/// From this machine version on, the general fold closes plain customers, and they can have [`PlainExtras`].
-pub const GENERAL_MACHINE: u32 = 2;
-
 /// The version number of a customer's standard contract.
 pub(super) const STANDARD_VERSION: u32 = 1;
 

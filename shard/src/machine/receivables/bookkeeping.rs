@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::base::formats::THIRD_MACHINE;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::money::Money;
 use crate::base::party::{BillToDocument, PAYMENT_DAYS_DEFAULT};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{Inputs, IssuedBill};
 use crate::billing::invoicing::kind::Kind;
@@ -165,8 +165,9 @@ impl Bookkeeper<'_> {
         if !books.has_payers() {
             books.terms_mark = mark;
         }
-        let is_known =
-            |kind: &EventKind| self.machine >= THIRD_MACHINE || !matches!(kind, EventKind::BillChanged { .. });
+        let is_known = |kind: &EventKind| {
+            supports(self.machine, Feature::DatedLedger) || !matches!(kind, EventKind::BillChanged { .. })
+        };
         for kind in events.into_iter().filter(is_known) {
             let event = Event { at: self.now, customer: Some(customer.clone()), payer: Some(key.1.clone()), kind };
             books.feed.push(&match value_date {
@@ -219,7 +220,10 @@ impl Bookkeeper<'_> {
                 None => self.book_one(data, &key, bill),
             }
             // Credits can outweigh a paid purchase on its bill. No later bill would then claim its money.
-            if payable < Money::ZERO && !matches!(kind, Kind::Refund | Kind::Void) && self.machine >= THIRD_MACHINE {
+            if payable < Money::ZERO
+                && !matches!(kind, Kind::Refund | Kind::Void)
+                && supports(self.machine, Feature::DatedLedger)
+            {
                 self.update(data, &key, |session| session.release_advances(cycle));
             }
         }
@@ -394,7 +398,8 @@ impl Bookkeeper<'_> {
         let mut session = self.session(data, key, &catalogue);
         session.act(action)?;
         *paid = session.take_paid_purchase(root.calendar()).map(|paid| (key.clone(), paid));
-        let (end, value_date) = (session.finish(), action.value_date().filter(|_| self.machine >= THIRD_MACHINE));
+        let (end, value_date) =
+            (session.finish(), action.value_date().filter(|_| supports(self.machine, Feature::DatedLedger)));
         Ok(self.commit_with(data, key, end, data.books.sales.of_payer(key), value_date))
     }
 }

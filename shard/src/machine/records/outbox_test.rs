@@ -6,7 +6,6 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::{ArchiveCommand, FILE_BLOCKS_MAX};
-use crate::base::formats::SECOND_MACHINE;
 use crate::base::id::Slot;
 use crate::base::refusal::Reason;
 use crate::base::time::{HOUR, Timestamp};
@@ -234,7 +233,7 @@ fn waiting_rows_stay_with_their_shard_and_positions_move_with_the_slot() {
 
 #[test]
 fn an_older_machine_version_takes_neither_the_setting_nor_properties() {
-    let mut shard = TestShard::under(SECOND_MACHINE, 1 << 20);
+    let mut shard = TestShard::under(2, 1 << 20);
     shard.put("acme", r#","accounts":[{"id":"a"}]"#).unwrap();
     let configure = Command::Archive(ArchiveCommand::Configure { version: 1, is_recording: true });
     assert_eq!(shard.command(configure), Err(Reason::ResourceExhausted));

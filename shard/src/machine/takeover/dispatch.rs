@@ -8,8 +8,8 @@ use super::request::{InheritedProducers, Takeover};
 use crate::base::formats;
 use crate::base::id::{AccountId, ProducerId, Slot};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
-use crate::billing::body::bill::FIRST_MACHINE;
 use crate::machine::command::Done;
 use crate::machine::encoding::wire_state::Archive;
 use crate::machine::metering::load::load;
@@ -22,7 +22,7 @@ use crate::usage::ids::producer_hash;
 
 impl State {
     pub(in crate::machine) fn take_over(&mut self, request: &Takeover, generation: u32) -> Result<Done, Refusal> {
-        if self.machine == FIRST_MACHINE {
+        if !supports(self.machine, Feature::Migration) {
             let detail = "this request is available when the cluster has finished its upgrade; try again";
             return Err(Refusal::new(Reason::ResourceExhausted, detail));
         }

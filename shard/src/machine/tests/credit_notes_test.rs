@@ -4,13 +4,15 @@ use serde_json::{Value, json};
 
 use super::test_bill_store::TestBillStore;
 use super::test_shard::{TestShard, account, document};
-use crate::base::money::Money;
-use crate::billing::adjustments::refund::{LineError, check_line};
+use crate::base::money::{Money, SCALE};
+use crate::base::rules::MACHINE_VERSION;
+use crate::base::wide::power_of_ten;
+use crate::billing::adjustments::refund::{LineError, check_line, refund_under};
 use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
 use crate::billing::body::codec::{decode, encode};
+use crate::billing::input::FoldError;
 use crate::billing::invoicing::kind::{Cause, Refund};
 use crate::machine::command::Command;
-use crate::machine::state::MACHINE_VERSION;
 use crate::pricing::catalogue::Catalogue;
 
 /// acme on plans of 3,650 and 4,015 for the 365 days from 1 September 2024, if it subscribes.
@@ -286,4 +288,22 @@ fn a_tax_that_a_further_bill_has_reversed_is_not_credited_again() {
     acme.store.contract(&format!(r#""clauses":[{}]"#, vat(&[], "10")));
     assert_eq!(acme.close("2024-09", 20_000), "210 (10)");
     assert_eq!(acme.refund("2024-09", "110", None), "-110 (-10)");
+}
+
+#[test]
+fn a_line_too_large_to_allocate_is_rejected_and_only_version_3_limits_it_by_the_total() {
+    let mut customer = Customer::new(&[], "");
+    customer.close("2024-09", 100);
+    let huge = Money(power_of_ten(18 + SCALE));
+    let mut bill = BillBody { total: huge, payable: huge, ..customer.issued[0].clone() };
+    bill.lines.truncate(1);
+    bill.lines[0].amount = huge;
+
+    let (payer, reason, reference) = (bill.payer.clone(), "goodwill".to_owned(), "first".to_owned());
+    let asked = Refund { payer, number: 1, amount: Money::ONE, reason, reference, line: None, service: None };
+    let payable = |machine| {
+        refund_under(machine, &bill, &[], &Default::default(), &asked).map(|note| note.map(|note| note.payable))
+    };
+    assert_eq!(payable(3), Ok(Some(-Money::ONE)));
+    assert_eq!(payable(MACHINE_VERSION), Err(FoldError::TooLargeToCredit { payer: bill.payer.clone() }));
 }

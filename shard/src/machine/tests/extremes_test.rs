@@ -3,11 +3,9 @@
 //! again, and from time to time every question is asked that a node asks, folds of bills among them. A seed gives the
 //! same history each time.
 //!
-//! `RECKONER_EXTREMES=1000 cargo test -p reckoner-shard --lib extremes` runs so many seeds, `RECKONER_EXTREMES=17..18`
-//! one.
+//! `tests/support/sample.rs` chooses the seeds.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -258,7 +256,7 @@ impl World {
                 let earlier: Vec<BillBody> = earlier.iter().filter_map(body_of).collect();
                 let machine = run.as_ref()?.inputs.machine;
                 let body = body_of(&billed)
-                    .and_then(|billed| refund_under(machine, &billed, &earlier, &cycles.posted(), asked));
+                    .and_then(|billed| refund_under(machine, &billed, &earlier, &cycles.posted(), asked).ok()?);
                 (body.into_iter().collect(), None)
             }
             _ => {
@@ -480,17 +478,11 @@ fn restored(state: &mut State) -> State {
     State::restore(parts).unwrap()
 }
 
-fn seeds() -> Range<u64> {
-    let Ok(asked) = std::env::var("RECKONER_EXTREMES") else { return 0..SEEDS };
-    let number = |text: &str| text.parse().expect("RECKONER_EXTREMES is a number of seeds, or a range like 17..18");
-    asked.split_once("..").map_or_else(|| 0..number(&asked), |(from, until)| number(from)..number(until))
-}
-
 #[test]
 fn whatever_is_sent_is_answered() {
     let mut answers: BTreeMap<String, usize> = BTreeMap::new();
     let mut closed = 0;
-    for seed in seeds() {
+    for seed in crate::sample::seeds(SEEDS) {
         let mut world = World::new(seed);
         if catch_unwind(AssertUnwindSafe(|| world.run())).is_err() {
             let latest: Vec<String> = world.latest.into_iter().collect();

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use super::test_bill_store::{TestBillStore, money};
 use super::test_shard::{TestShard, account, document, home, time};
 use crate::base::money::Money;
+use crate::base::rules::MACHINE_VERSION;
 use crate::billing::invoicing::kind::{Cause, Refund};
 use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::machine::command::Command;
-use crate::machine::state::MACHINE_VERSION;
 use crate::pricing::catalogue::Catalogue;
 
 /// acme pays 3,650 for the 365 days from 1 September 2024; 304 are left on 1 November, and 273 on 2 December. The

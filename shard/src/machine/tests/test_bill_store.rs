@@ -82,7 +82,7 @@ impl TestBillStore {
             let (billed, earlier) = cycles.refund_of(cycle, asked).unwrap();
             let earlier: Vec<BillBody> = earlier.iter().map(|hash| self.bodies[hash].clone()).collect();
             let machine = run.as_ref().unwrap().inputs.machine;
-            let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked);
+            let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked).unwrap();
             return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None, None);
         }
         let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();

@@ -312,14 +312,14 @@ pub struct BugReport {
     pub after: Option<u64>,
 }
 
-/// Puts in every bug in turn, and lets customers live until one finds it.
-pub fn run(customers_max: u64) -> Vec<BugReport> {
+/// Puts in every `step`th bug in turn, and lets customers live until one finds it.
+pub fn run(customers_max: u64, step: usize) -> Vec<BugReport> {
     let is_found = |bug, seed: &u64| fails_an_assertion(|| drop(live(*seed, Some(bug))));
     let caught = |bug: &'static InjectedBug| {
         let found = (0..customers_max).find(|seed| is_found(bug, seed));
         BugReport { name: bug.name, after: found.map(|seed| seed + 1) }
     };
-    BUGS.iter().map(caught).collect()
+    BUGS.iter().step_by(step).map(caught).collect()
 }
 
 impl fmt::Display for BugReport {

@@ -10,6 +10,7 @@ use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::{CountedUsage, Hierarchy};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::parse_scaled;
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::fold::fold;
@@ -20,7 +21,6 @@ use reckoner_shard::billing::pro_forma::pro_forma;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Bucket, CatalogueDocument};
 use reckoner_shard::usage::record::UsageRecord;
@@ -303,7 +303,7 @@ impl Case {
         let input = FoldInput {
             hierarchy,
             cycle,
-            machine: MACHINE_VERSION,
+            rules: Rules::NEWEST,
             catalogue,
             contract,
             counters,

@@ -458,10 +458,10 @@ const RARE: &[&str] = &[
 ];
 const RARE_TIMES: u64 = 15;
 
-/// Injects every fault in case after case, from `from` on, until its bills differ from the model's.
-pub fn run(from: u64, cases_max: u64) -> Vec<BugReport> {
+/// Injects every `step`th fault in case after case, from `from` on, until its bills differ from the model's.
+pub fn run(from: u64, cases_max: u64, step: usize) -> Vec<BugReport> {
     let faults: Vec<&Fault> =
-        FAULTS.iter().chain(injected_charge_bugs::FAULTS).chain(injected_measure_bugs::FAULTS).collect();
+        FAULTS.iter().chain(injected_charge_bugs::FAULTS).chain(injected_measure_bugs::FAULTS).step_by(step).collect();
     let none = |fault: &&Fault| BugReport { name: fault.name, after: None, why: String::new() };
     let mut caught: Vec<BugReport> = faults.iter().map(none).collect();
     let mut open: Vec<usize> = (0..faults.len()).collect();

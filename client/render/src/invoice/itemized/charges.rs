@@ -7,7 +7,7 @@ use reckoner_shard::base::id::SkuId;
 use reckoner_shard::base::money::{Money, Quantity, Rate};
 use reckoner_shard::base::time::Period;
 use reckoner_shard::billing::adjustments::return_stage::GOES_BACK;
-use reckoner_shard::billing::body::bill::{BillBody, FIRST_MACHINE, Line, LineKind, Source};
+use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, Source};
 use reckoner_shard::contract::scope::Subject;
 use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
 use reckoner_shard::pricing::order::Stage;
@@ -68,7 +68,7 @@ pub struct Service {
 
 pub fn by_service(invoice: &Invoice, sums: &[Sum]) -> Result<Vec<Service>, Error> {
     let body = &invoice.body;
-    if body.credit_rules() == FIRST_MACHINE && (body.refund.is_some() || !body.already_refunded.is_zero()) {
+    if !body.credit_rules().has_credit_lines() && (body.refund.is_some() || !body.already_refunded.is_zero()) {
         return Ok(vec![from_summary(invoice, sums)]);
     }
 
@@ -132,7 +132,7 @@ fn add_included_without_line(service: &mut Service, clauses: &[&Clause]) {
 /// The part of a bill's `already_refunded` that its lines do not assign to charges and taxes. It is normally zero.
 pub fn unassigned_refunds(invoice: &Invoice) -> Result<Money, Error> {
     let body = &invoice.body;
-    if body.credit_rules() == FIRST_MACHINE {
+    if !body.credit_rules().has_credit_lines() {
         return Ok(Money::ZERO);
     }
     let offsets = body.lines.iter().filter(|line| is_offset(body, line)).map(|line| line.amount.0);

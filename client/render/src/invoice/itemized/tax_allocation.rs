@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::money::{Money, Rate, SCALE};
 use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::body::bill::FIRST_MACHINE;
 
 use super::charges::{Charge, Service, TaxKey, by_service, span};
 use crate::invoice::issued::Invoice;
@@ -59,7 +58,7 @@ fn tolerance(service: &Service, unit: i128) -> i128 {
 }
 
 fn fitting_assignment(invoice: &Invoice, service: &Service, unit: i128) -> Option<Assignment> {
-    let omits_zero = invoice.body.machine == FIRST_MACHINE;
+    let omits_zero = !invoice.body.rules().itemizes_taxes;
     candidates(service).into_iter().find(|taxes| fits(service, taxes, tolerance(service, unit), omits_zero))
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures::TryStreamExt as _;
 use reckoner_render::books::reports::Books;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest, BooksSum, LockMonthRequest, PeriodLock, PeriodLocks};
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -14,7 +13,6 @@ use reckoner_shard::placement::SLOTS;
 
 use crate::api::receivables::books_wire::needed;
 use crate::api::reports::slots::SlotScan;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::peers::calls;
@@ -33,9 +31,6 @@ pub async fn list(context: &Arc<Context>) -> Result<PeriodLocks, ApiError> {
 
 pub async fn lock(context: &Arc<Context>, request: LockMonthRequest) -> Result<PeriodLocks, ApiError> {
     let month: CycleId = needed("month", &request.month)?;
-    if !cluster_supports(context, THIRD_MACHINE).await {
-        return Err(ApiError::unavailable("a lock needs every node to run this release; finish the upgrade first"));
-    }
     let books = Books::of(&context.client, &request.month).await.map_err(ApiError::of_client)?;
     if books.is_locked() {
         return list(context).await;

@@ -10,13 +10,11 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_sdk::trust::token::TokenText;
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, HOUR, Timestamp};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::gate::caller::{self, Caller};
@@ -81,14 +79,11 @@ impl AccessService {
     ) -> Result<Vec<Token>, ApiError> {
         let mut tokens = self.links(caller).await?;
         tokens.retain(|link| is_for(link, customer));
-        let sends_mail = self.0.meta.state().commerce().mail_since.is_some();
-        if sends_mail || cluster_supports(&self.0, THIRD_MACHINE).await {
-            // A short-lived link can be dated just after the previous revocation.
-            let previous = self.0.meta.state().commerce().links_revoked.get(customer).copied();
-            let at = caller::now(&self.0).max(previous.map_or(Timestamp::FIRST, |at| Timestamp(at.0 + 1)));
-            let revoke = CommerceChange::RevokeMailLinks(wire::account_in(customer)?.to_string(), at);
-            change_tables(&self.0, &revoke).await?;
-        }
+        // A short-lived link can be dated just after the previous revocation.
+        let previous = self.0.meta.state().commerce().links_revoked.get(customer).copied();
+        let at = caller::now(&self.0).max(previous.map_or(Timestamp::FIRST, |at| Timestamp(at.0 + 1)));
+        let revoke = CommerceChange::RevokeMailLinks(wire::account_in(customer)?.to_string(), at);
+        change_tables(&self.0, &revoke).await?;
         audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
             .await?;
         Ok(tokens)
@@ -183,12 +178,6 @@ impl Access for AccessService {
         }
         let grant = grant.unwrap_or_default();
         grant::check(&grant).map_err(ApiError::invalid)?;
-        // An older node would ignore the restriction.
-        if !grant.services.is_empty() && !cluster_supports(&self.0, SECOND_MACHINE).await {
-            let message =
-                "a token for specific services needs every node to run this release; finish the upgrade first";
-            return Err(ApiError::unavailable(message).into());
-        }
         if let Some(what) = grant::excess(caller.grant(), &grant) {
             return Err(ApiError::forbidden(format!(
                 "{} cannot create a token with more access than it has itself; restrict the new token's `{what}` to \

@@ -14,7 +14,7 @@ use reckoner_shard::base::id::ShardId;
 
 use crate::base::internal;
 use crate::peers::clock_sync;
-use crate::routing::context::Context;
+use crate::routing::context::{AWAITS_UPGRADE, Context};
 use crate::tables::command::ReplicasRow;
 
 /// A member that lacks more entries than this is not called a full replica: what it lacks is more than on its way.
@@ -126,6 +126,8 @@ pub enum ReplicaState {
     HasNoLeader,
     /// Nobody has told the shard its slots yet.
     HasNoSlots,
+    /// It has the machine version of a release before 0.3.0.
+    AwaitsUpgrade,
     /// It waits for bills that its log records, with the reason.
     LacksBills(String),
 }
@@ -329,6 +331,7 @@ fn words_of(state: &ReplicaState) -> Option<String> {
         }
         ReplicaState::HasNoLeader => "has no leader",
         ReplicaState::HasNoSlots => "has not been assigned its slots yet",
+        ReplicaState::AwaitsUpgrade => return Some(format!("does not serve yet ({AWAITS_UPGRADE})")),
         ReplicaState::LacksBills(why) => {
             return Some(format!("cannot serve requests until its bills are available ({why})"));
         }
@@ -491,7 +494,10 @@ impl Context {
         let own = state.replicas().iter().filter(|row| row.nodes.contains(&self.node));
         let meta_members: Vec<u64> = self.meta.group().status().voters.iter().map(|node| node.0).collect();
         let meta = Replica {
-            state: self.state_of(self.meta.group()),
+            state: match self.state_of(self.meta.group()) {
+                ReplicaState::Serves if self.awaits_upgrade() => ReplicaState::AwaitsUpgrade,
+                state => state,
+            },
             lacking: self.lacking_in(self.meta.group(), &meta_members),
             ..Replica::default()
         };
@@ -535,6 +541,7 @@ impl Context {
                 ReplicaState::LacksBills(why.unwrap_or_else(|| "they are being computed".to_owned()))
             }
             ReplicaState::Serves if !shard.has_begun() => ReplicaState::HasNoSlots,
+            ReplicaState::Serves if !shard.is_served() => ReplicaState::AwaitsUpgrade,
             state => state,
         };
         Replica {

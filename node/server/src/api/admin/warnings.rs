@@ -218,10 +218,7 @@ fn of_silent_producers(reports: &NodeReports, now: Timestamp) -> Option<StatusWa
 fn of_missing_reports(reports: &NodeReports, unreachable: &[u64]) -> Option<StatusWarning> {
     let missing = reports.iter().filter(|(node, report)| report.is_none() && !unreachable.contains(node));
     let nodes: Vec<u64> = missing.map(|(node, _)| *node).collect();
-    let message = format!(
-        "warnings may be missing, because nodes {nodes:?} are busy or run an older release; try again, or finish the \
-         upgrade"
-    );
+    let message = format!("warnings may be missing, because nodes {nodes:?} are busy; try again");
     (!nodes.is_empty()).then(|| warning("incomplete", message))
 }
 

@@ -7,7 +7,6 @@ use reckoner_sdk::proto::{
     AddAccountReply, AddAccountRequest, EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply,
     SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
 };
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
@@ -25,7 +24,6 @@ use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
 use crate::api::wire;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
@@ -79,7 +77,9 @@ impl Amendments for AmendmentsService {
         let (caller, own) = caller::split(request)?;
         let (id, prepayment, amount) = (id_in(own.id)?, optional(own.prepayment), positive("amount", &own.amount)?);
         let request = ChangeRequest::Grant(GrantRequest::TopUp { id, prepayment, amount, is_automatic: false });
-        self.check_after_payment(&caller, own.after_payment).await?;
+        if own.after_payment {
+            amendment::check_may_charge(&caller)?;
+        }
         self.change(&caller, &own.customer, (request, own.after_payment)).await
     }
 
@@ -92,7 +92,9 @@ impl Amendments for AmendmentsService {
             limit: own.limit,
             after_payment: own.after_payment,
         });
-        self.check_after_payment(&caller, own.after_payment).await?;
+        if own.after_payment {
+            amendment::check_may_charge(&caller)?;
+        }
         self.grant(&caller, &own.customer, GrantRequest::AutoTopUp { prepayment: optional(own.prepayment), rule }).await
     }
 
@@ -121,16 +123,6 @@ impl AmendmentsService {
 
     async fn grant(&self, caller: &Caller, root: &str, request: GrantRequest) -> Result<Response<GrantReply>, Status> {
         self.change(caller, root, (ChangeRequest::Grant(request), false)).await
-    }
-
-    /// The error must not send the request to another node, because an older one would ignore the field.
-    async fn check_after_payment(&self, caller: &Caller, is_set: bool) -> Result<(), ApiError> {
-        if is_set && !cluster_supports(&self.0, THIRD_MACHINE).await {
-            return Err(ApiError::invalid(
-                "`after_payment` needs every node to run this release; finish the upgrade first",
-            ));
-        }
-        if is_set { amendment::check_may_charge(caller) } else { Ok(()) }
     }
 
     pub(in crate::api) async fn change(

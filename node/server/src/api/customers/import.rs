@@ -13,18 +13,16 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
 use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, ProfileChange};
+use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment, SignUpDates};
-use reckoner_shard::machine::customers::enrolment::{ENROLMENTS_MAX, NEEDS_UPGRADE};
+use reckoner_shard::machine::customers::enrolment::ENROLMENTS_MAX;
 use reckoner_shard::placement::slot_of;
 
 use super::import_dates::{DateReader, RowDates};
 use super::import_terms::{Terms, TermsTable};
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::{ApiError, refusal_out};
 use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
@@ -126,20 +124,7 @@ async fn create(
         }
     }
 
-    // This is no error to retry on another node, because an older one would ignore the fields.
-    if shards.values().flat_map(Groups::values).any(|rows| has_dates(rows))
-        && !cluster_supports(context, THIRD_MACHINE).await
-    {
-        return Err(ApiError::invalid(NEEDS_UPGRADE));
-    }
-    let has_location = shards.values().flat_map(Groups::values).flatten().any(|row| row.fields.has_location());
-    check_takes_locations(context, has_location).await?;
     let is_start_implied = is_single && request.rows[0].since.is_empty();
-    let has_waves = table.enrolments.iter().any(|own| own.wave.is_some());
-    if is_start_implied || has_waves || shards.values().flat_map(Groups::values).any(|rows| has_profiles(rows)) {
-        check_upgraded(context).await?;
-    }
-
     table.enrolments.iter_mut().for_each(|enrolment| enrolment.is_start_implied = is_start_implied);
     let enrolled = shards.into_iter().map(|(shard, groups)| enrol((context, caller), shard, groups, &table.enrolments));
     for (at, verdict) in try_join_all(enrolled).await?.into_iter().flatten() {
@@ -154,24 +139,6 @@ fn has_dates(rows: &[NewCustomer]) -> bool {
 
 fn has_profiles(rows: &[NewCustomer]) -> bool {
     rows.iter().any(|row| row.fields != ProfileChange::default())
-}
-
-/// A node of an older release would ignore profiles and search queries.
-pub async fn check_upgraded(context: &Context) -> Result<(), ApiError> {
-    if cluster_supports(context, SECOND_MACHINE).await {
-        return Ok(());
-    }
-    Err(ApiError::unavailable(
-        "sign-ups, profiles, waves and search need every node to run this release; finish the upgrade and try again",
-    ))
-}
-
-/// A node of an older release would drop the city, the postal code and the state.
-pub(super) async fn check_takes_locations(context: &Context, has_location: bool) -> Result<(), ApiError> {
-    if has_location && !cluster_supports(context, THIRD_MACHINE).await {
-        return Err(ApiError::invalid(LOCATION_NEEDS_UPGRADE));
-    }
-    Ok(())
 }
 
 /// Rejects a token that is restricted to other kinds of document.

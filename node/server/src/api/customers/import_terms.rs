@@ -24,7 +24,6 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::shared_terms::contract_at;
 
 use super::texts;
-use crate::apply::newer_fields;
 use crate::apply::{job, recipient};
 use crate::base::error::ApiError;
 use crate::peers::calls;
@@ -90,8 +89,6 @@ impl<'r> TermsTable<'r> {
         let sources: Vec<Arc<Source>> = contracts.iter().cloned().enumerate().map(source).collect();
         let read = move || standard::read_all(&sources).map_err(|findings| texts::refusal(&findings));
         let contracts = if contracts.is_empty() { BTreeMap::new() } else { texts::on_worker(context, read).await? };
-        let canonical: Vec<Vec<u8>> = contracts.values().map(ContractDocument::canonical).collect();
-        newer_fields::check(context, &Vec::from_iter(canonical.iter().map(Vec::as_slice))).await?;
         let (catalogues, positions, enrolments) = Default::default();
         Ok(TermsTable { context, contracts, catalogues, positions, enrolments })
     }

@@ -12,7 +12,6 @@ use reckoner_sdk::proto::rpc::documents;
 use reckoner_sdk::proto::{
     ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
 };
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags::ABSENT;
 use tokio::time::{Instant, timeout};
@@ -22,7 +21,6 @@ use super::account_names;
 use crate::apply::job::{self, Content};
 use crate::apply::merge::changes_catalogue;
 use crate::apply::opening::{self, JOB_ID_BYTES_MAX};
-use crate::apply::upgrade::{check_if_match_supported, cluster_supports};
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{JobDocument, OpenJobRequest};
@@ -93,25 +91,16 @@ pub fn hide_others(caller: &Caller, error: ApiError) -> ApiError {
     }
 }
 
-async fn open_at_leader(context: &Arc<Context>, mut request: OpenJobRequest) -> Result<(), ApiError> {
+async fn open_at_leader(context: &Arc<Context>, request: OpenJobRequest) -> Result<(), ApiError> {
     fn with_timeout<T>(message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(FORWARD_TIMEOUT);
         request
     }
 
-    // An older node would drop the hash from its tables, and lacks the internal call.
-    let is_upgraded = cluster_supports(context, THIRD_MACHINE).await;
-    if !is_upgraded {
-        request.request.clear();
-    }
     let forwarded = match meta_elsewhere(context)? {
         None => return opening::open(context, request).await,
-        Some(leader) if is_upgraded => leader.unary(internal::OPEN_JOB, with_timeout(request)).await.map(drop),
-        Some(leader) => {
-            let documents = request.documents.iter().map(JobDocument::to_public).collect();
-            leader.unary(documents::APPLY, with_timeout(ApplyRequest { job: request.job, documents })).await.map(drop)
-        }
+        Some(leader) => leader.unary(internal::OPEN_JOB, with_timeout(request)).await.map(drop),
     };
     forwarded.map_err(of_leader)
 }
@@ -167,7 +156,6 @@ where
     if change.job.is_empty() {
         change.job = context.draws.job_id();
     }
-    check_if_match_supported(context, caller.if_match()).await?;
     let deadline = Instant::now() + MERGE_PATIENCE;
     let mut applied = Vec::new();
     while Instant::now() < deadline {

@@ -7,17 +7,15 @@ use reckoner_sdk::proto::{
     ContinueBillIdsRequest, CountedNumbers, DescribeReply, DescribeRequest, LoadCountersRequest, LoadProducersRequest,
     LoadReply, ShowProducerReply, ShowProducerRequest,
 };
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{ProducerId, Slot};
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
-use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
 use reckoner_shard::placement::{SLOTS, slot_of};
 use serde_json::{Value, json};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::config::Config;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
@@ -64,12 +62,6 @@ impl Migration for MigrationService {
 }
 
 async fn take_over(context: &Arc<Context>, slot: Slot, request: Takeover) -> Result<LoadReply, ApiError> {
-    // An older node could not decode the log entry.
-    if !cluster_supports(context, SECOND_MACHINE).await {
-        return Err(ApiError::unavailable(
-            "this request needs every node to run this release; finish the upgrade first",
-        ));
-    }
     context.disks.admit(|| context.voters())?;
     let (_, mut outcomes, _) = shard_client::execute_in(context, slot, &[Command::TakeOver(Box::new(request))]).await?;
     match outcomes.pop().ok_or_else(|| ApiError::unavailable("the shard returned no result"))? {

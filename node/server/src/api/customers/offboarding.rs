@@ -8,7 +8,6 @@ use reckoner_sdk::proto::rpc::offboarding::Offboarding;
 use reckoner_sdk::proto::{
     DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, RemovalReply,
 };
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
@@ -77,12 +76,6 @@ async fn execute(
     action: OffboardingAction,
     deadline: Instant,
 ) -> Result<Done, ApiError> {
-    // An older node could not decode the log entry.
-    if close::read_upgraded(context, root, deadline).await?.view.machine < SECOND_MACHINE {
-        return Err(ApiError::unavailable(
-            "this request needs every node to run this release; finish the upgrade first",
-        ));
-    }
     let command = [Command::Offboard(OffboardingRequest { root: root.clone(), action })];
     loop {
         let (_, mut outcomes, _) = shard_client::execute_in(context, slot_of(root.as_str()), &command).await?;

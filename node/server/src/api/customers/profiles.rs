@@ -72,9 +72,6 @@ impl Profiles for ProfilesService {
         if query.len() > QUERY_BYTES_MAX {
             return Err(ApiError::invalid(format!("`query` exceeds {QUERY_BYTES_MAX} bytes; use fewer words")).into());
         }
-        if !query.is_empty() {
-            import::check_upgraded(&self.0).await?;
-        }
         let page = ListAccountsRequest { page_size, page_token, ..ListAccountsRequest::default() };
         Ok(Response::new(AccountReader(&self.0).search(&caller, page, &query).await?))
     }
@@ -97,8 +94,6 @@ impl ProfilesService {
             caller.check_may_send_links(&self.0, "change a customer's email address")?;
         }
         self.check_change(&read.view, &root, &change).await?;
-        import::check_upgraded(&self.0).await?;
-        import::check_takes_locations(&self.0, change.has_location()).await?;
 
         let command =
             Command::UpdateProfile { root: root.clone(), change: change.into() }.if_match(&root, caller.if_match());

@@ -8,7 +8,6 @@ use reckoner_sdk::proto::{
     SubscriptionRequest as WireRequest, SubscriptionSummary,
 };
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -137,7 +136,7 @@ async fn prepare(
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
     let today = today(context, &hierarchy);
     let day = day_in("from", &wanted.from)?.unwrap_or(today);
-    let (request, cycle) = (request_in(wanted, day, view.machine)?, hierarchy.calendar.cycle_of(day));
+    let (request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
 
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
@@ -277,7 +276,7 @@ fn phases(
 }
 
 /// Reads a request. A field that its action does not know is refused, for somebody means something by it.
-fn request_in(wanted: &WireRequest, day: Timestamp, machine: u32) -> Result<SubscriptionRequest, ApiError> {
+fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionRequest, ApiError> {
     let (id, action) = (wanted.id.clone(), wanted.action.as_str());
     let text = |own: &String| Some(own.clone()).filter(|own| !own.is_empty());
     let fields: [(&str, bool, &[&str]); 7] = [
@@ -334,7 +333,7 @@ fn request_in(wanted: &WireRequest, day: Timestamp, machine: u32) -> Result<Subs
     };
     // Today's renewal has already happened, whereas a date stands for the start of that day.
     let may_wait = matches!((action, settle, trial_until), ("cancel" | "change", None | Some(Settle::Next), None));
-    let at_period_end = may_wait && wanted.from.is_empty() && machine >= THIRD_MACHINE;
+    let at_period_end = may_wait && wanted.from.is_empty();
     Ok(SubscriptionRequest::Change(
         id,
         ChangeDocument { from: day, plan, seats, status, settle, trial_until, at_period_end },

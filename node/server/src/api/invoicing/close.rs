@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness, RefundRequest};
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -22,7 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{credited_usage, issued, numbers};
 use crate::api::wire;
-use crate::apply::upgrade::cluster_supports;
+use crate::apply::upgrade::is_behind;
 use crate::base::error::ApiError;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
@@ -82,11 +81,6 @@ pub async fn refund(
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
     }
     if line.is_some() || service.is_some() {
-        if read.view.machine < SECOND_MACHINE {
-            let detail =
-                "a credit note for one line or service needs every node to run this release; finish the upgrade first";
-            return Err(ApiError::unavailable(detail));
-        }
         let body = issued::body_of(context, &root, &bill).await?;
         let checked = line.map_or_else(
             || check_service(&body, service.as_deref().unwrap_or_default()),
@@ -115,7 +109,7 @@ pub(in crate::api) async fn read_upgraded(
     let slot = slot_of(root.as_str());
     let shard = shard_client::shard_of(context, slot)?;
     let mut read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
-    while cluster_supports(context, read.view.machine + 1).await {
+    while is_behind(context, read.view.machine).await {
         if Instant::now() + UPGRADE_INTERVAL >= deadline {
             return Err(ApiError::unavailable("the shard is being upgraded, so nothing was issued; try again"));
         }

@@ -75,7 +75,7 @@ fn report(source: &Source, is_final: bool, request: &QueryCostsRequest) -> Resul
     let attributes = BTreeSet::from_iter(attributes).into_iter().map(|name| format!("{ATTRIBUTE}{name}"));
     let has_value = |name: &&str| costs.keys().any(|key| !dimension(fold, name, key).is_empty());
 
-    let reply = QueryCostsReply {
+    Ok(QueryCostsReply {
         cycle: fold.cycle.to_string(),
         currency: currency.to_string(),
         first_day: period.from.date().to_string(),
@@ -84,9 +84,8 @@ fn report(source: &Source, is_final: bool, request: &QueryCostsRequest) -> Resul
         rows: sums.values().map(|(key, sum)| columns.row(key, sum)).collect(),
         meters_without_days: meters.into_iter().filter(lacks_days).map(str::to_owned).collect(),
         dimensions: DIMENSIONS.into_iter().filter(has_value).map(str::to_owned).chain(attributes).collect(),
-        ..Default::default()
-    };
-    Ok(reply)
+        position: None,
+    })
 }
 
 /// The columns that a request asks for.

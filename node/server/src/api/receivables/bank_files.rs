@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_sdk::proto::{self, BankFile, ListPaymentsRequest, PutBankFileRequest};
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -19,7 +18,6 @@ use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 
 use super::mandate_ids;
-use crate::apply::upgrade::cluster_supports;
 use crate::bank::order_text;
 use crate::bank::pain::{self, BankOrder, Creditor, FileKind, MandateAmendment};
 use crate::base::error::ApiError;
@@ -166,8 +164,8 @@ async fn register(
         made_at,
         creditor,
         is_complete: false,
-        has_amendments: cluster_supports(context, SECOND_MACHINE).await,
-        has_invoice_numbers: cluster_supports(context, THIRD_MACHINE).await,
+        has_amendments: true,
+        has_invoice_numbers: true,
     };
     change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
     let row = context.meta.state().commerce().files.get(&request.name).cloned();

@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_sdk::proto::Payment;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::cash::payment::{Notice, NoticeKind, RefusalClass};
 
 use super::books_wire::{needed, payer_in};
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::internal::PayerMandate;
 use crate::routing::context::Context;
@@ -18,9 +16,6 @@ use crate::routing::{books, payer_search};
 
 /// Declines those of the planned debits, which puts them in the exception queue.
 pub async fn decline_duplicates(context: &Arc<Context>, debits: &[Payment]) -> Result<(), ApiError> {
-    if !cluster_supports(context, THIRD_MACHINE).await {
-        return Ok(());
-    }
     let id_of =
         |debit: &Payment| debit.debit.as_ref().map(|debit| debit.mandate.to_ascii_uppercase()).unwrap_or_default();
     let mandates = payer_search::find_mandates(context, debits.iter().map(id_of).collect()).await?;

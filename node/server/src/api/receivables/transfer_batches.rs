@@ -4,13 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::books::action::{BankTransfer, PayerAction, SlotAction};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::Done;
 
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
@@ -21,13 +19,11 @@ pub async fn change_all(
     context: &Arc<Context>,
     changes: Vec<(BooksChange, Day)>,
 ) -> Result<Vec<Result<Done, Refusal>>, ApiError> {
-    let has_dates = cluster_supports(context, THIRD_MACHINE).await;
-    let has_batches = has_dates || cluster_supports(context, SECOND_MACHINE).await;
     let (mut batches, mut of_payer) = (Vec::<Vec<usize>>::new(), BTreeMap::new());
     let (changes, days): (Vec<BooksChange>, Vec<Day>) = changes.into_iter().unzip();
     for (at, (_, action)) in changes.iter().enumerate() {
         let batch = match action {
-            SlotAction::Payer { root, payer, action: PayerAction::Transfer { .. } } if has_batches => {
+            SlotAction::Payer { root, payer, action: PayerAction::Transfer { .. } } => {
                 *of_payer.entry((root, payer, days[at])).or_insert(batches.len())
             }
             _ => batches.len(),
@@ -38,7 +34,7 @@ pub async fn change_all(
 
     let mut results = vec![Ok(Done::Unchanged); changes.len()];
     while !batches.is_empty() {
-        let change = |batch: &Vec<usize>| dated(joined(&changes, batch), has_dates.then_some(days[batch[0]]));
+        let change = |batch: &Vec<usize>| dated(joined(&changes, batch), days[batch[0]]);
         let outcomes = books::change_all(context, batches.iter().map(change).collect()).await?;
         for (batch, outcome) in std::mem::take(&mut batches).into_iter().zip(outcomes) {
             match outcome {
@@ -52,8 +48,8 @@ pub async fn change_all(
     Ok(results)
 }
 
-fn dated((slot, mut change): BooksChange, day: Option<Day>) -> BooksChange {
-    if let (Some(day), SlotAction::Payer { action, .. } | SlotAction::OfPayment { action, .. }) = (day, &mut change) {
+fn dated((slot, mut change): BooksChange, day: Day) -> BooksChange {
+    if let SlotAction::Payer { action, .. } | SlotAction::OfPayment { action, .. } = &mut change {
         *action = PayerAction::Dated(day, Box::new(action.clone()));
     }
     (slot, change)

@@ -145,16 +145,14 @@ impl Storefront {
             rate: tier.rate.to_string(),
             flat: tier.flat.to_string(),
         };
-        let out = OfferPrice {
+        OfferPrice {
             name: sku.name.as_deref().unwrap_or(sku.id.as_str()).to_owned(),
             unit: ladder
                 .package
                 .map_or_else(|| sku.unit.to_string(), |package| format!("{} {}", package.size, sku.unit)),
             model: name_of(ladder.model),
             tiers: ladder.tiers.iter().map(tier_out).collect(),
-            ..Default::default()
-        };
-        out
+        }
     }
 
     /// The profile's address, or else the contract's.
@@ -166,13 +164,15 @@ impl Storefront {
             Ok(profile.recipient(contract.as_ref().and_then(|contract| BillToDocument::of(&contract.bill_to, &root))))
         });
         let BillToDocument { address: lines, country, tax_id, city, postal_code, state, .. } = recipient.await?;
+        let [city, postal_code, state] = [city, postal_code, state].map(Option::unwrap_or_default);
         let address = PostalAddress {
             lines,
             country: country.unwrap_or_default(),
             tax_id: tax_id.unwrap_or_default(),
-            ..Default::default()
+            city,
+            postal_code,
+            state,
         };
-        [address.city, address.postal_code, address.state] = [city, postal_code, state].map(Option::unwrap_or_default);
         Ok(address)
     }
 }

@@ -105,6 +105,6 @@ impl SelfService for SelfServiceApi {
 }
 
 fn reply_of(verdict: String) -> Response<SelfServiceReply> {
-    let reply = SelfServiceReply { verdict, ..Default::default() };
+    let reply = SelfServiceReply { verdict };
     Response::new(reply)
 }

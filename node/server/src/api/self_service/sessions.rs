@@ -3,13 +3,11 @@
 use std::net::SocketAddr;
 
 use reckoner_sdk::proto::{CreateSessionRequest, CustomerSession};
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::time::{MINUTE, Timestamp};
 
 use super::permission::Permission;
 use crate::api::admin::access::check_linkable;
 use crate::api::metering::records::links;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::base::session_link::SessionLink;
 use crate::gate::caller::{self, Caller};
@@ -33,9 +31,6 @@ pub(super) async fn create(
             "'{name:.40}' is not a valid value for `allow`; use {}",
             known.join(", ")
         )));
-    }
-    if !cluster_supports(context, THIRD_MACHINE).await {
-        return Err(ApiError::unavailable("this link needs every node to run this release; finish the upgrade first"));
     }
     check_linkable(context, &customer).await?;
 

@@ -7,13 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::time::{Instant, sleep};
 
-use crate::apply::upgrade::cluster_supports;
 use crate::drive::moves::rebalancer;
 use crate::peers::{calls, clock_sync, contents};
 use crate::routing::context::Context;
@@ -22,7 +20,7 @@ use crate::tables::command::Command;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The pause after a failure, or while a node runs an older release.
+/// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Between two checks that all pages are on this disk. Each check also verifies one page.
@@ -68,9 +66,6 @@ impl Archive {
             expire(context).await?;
         }
         if context.meta.state().access().log().next_page_length().is_some() {
-            if !cluster_supports(context, THIRD_MACHINE).await {
-                return Ok(RETRY);
-            }
             seal(context).await?;
         }
         Ok(INTERVAL)

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::billing::body::bill::FIRST_MACHINE;
+use reckoner_shard::base::rules::{OLDEST_SERVED_MACHINE, is_served};
 use reckoner_shard::machine::command::Command;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ impl Versions {
     /// A new cluster has no data that an older release must read, so it does not depend on a missing node.
     pub async fn first(&self, context: &Context, is_founding: bool) -> Option<u32> {
         if context.injected_bug == Some(InjectedBug::ShardStartsOld) {
-            return Some(FIRST_MACHINE);
+            return Some(OLDEST_SERVED_MACHINE);
         }
         let (survey, first_asked) = (survey(context).await, *self.asked.lock().get_or_insert_with(Instant::now));
         survey.certain.or((is_founding && first_asked.elapsed() >= FOUNDING_PATIENCE).then_some(survey.of_answering))
@@ -53,7 +53,7 @@ impl Versions {
             is_time
         };
         let version = if is_time { cluster_version(context).await } else { now };
-        if version <= now {
+        if version <= now || !is_served(version) {
             return None;
         }
         tracing::info!(

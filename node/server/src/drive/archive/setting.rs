@@ -9,12 +9,10 @@ use futures::future::join_all;
 use reckoner_files::archive::parse_location;
 use reckoner_files::backup::repository::Location;
 use reckoner_sdk::proto::SetArchiveRequest;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
 
 use super::{location, outboxes};
-use crate::apply::upgrade;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{CheckArchiveRequest, OutboxReply, OutboxRequest};
@@ -23,9 +21,6 @@ use crate::peers::calls::{self, CALL_TIMEOUT};
 use crate::routing::context::Context;
 use crate::tables::command::{Command, NodeRow};
 use crate::tables::usage_archive::{Ancestor, ArchiveSetting, PublishedFiles, ReplaceArchiveSetting};
-
-/// The first storage format whose metadata can hold the setting.
-const STORAGE_FORMAT: u32 = 3;
 
 const KEEP_MONTHS_MAX: u32 = 1_200;
 
@@ -99,11 +94,6 @@ pub(crate) async fn stop(context: &Arc<Context>) -> Result<SettingChange, ApiErr
 
 /// The setting and all outboxes, as of now.
 async fn read(context: &Arc<Context>) -> Result<(Option<ArchiveSetting>, Vec<OutboxReply>), ApiError> {
-    if context.host.formats().written() < STORAGE_FORMAT || !upgrade::cluster_supports(context, THIRD_MACHINE).await {
-        return Err(ApiError::unavailable(
-            "the usage archive needs every node to run this release; finish the upgrade and try again",
-        ));
-    }
     calls::latest_map(context).await?;
     let state = context.meta.state();
     if !state.is_founded() {

@@ -186,6 +186,7 @@ impl CycleClock {
             (false, false) => return Ok(LookResult::Waiting),
             (false, true) => return Ok(LookResult::Nothing),
             (true, false) => return self.genesis().await,
+            (true, true) if !self.shard.is_served() => return self.upgrade_old_shard().await,
             (true, true) => (),
         }
         // The others are asked within moments.
@@ -297,6 +298,14 @@ impl CycleClock {
             }
         }
         Ok(outcomes.iter().map(|outcome| matches!(outcome, CommandOutcome::Done(_))).collect())
+    }
+
+    /// A shard of a release before 0.3.0 takes no other step until it is upgraded.
+    async fn upgrade_old_shard(&self) -> Result<LookResult, Error> {
+        match self.versions.raise(&self.context, &self.shard, self.shard.machine_version()).await {
+            Some(upgrade) => self.propose(vec![upgrade]).await.map(|_| LookResult::Done),
+            None => Ok(LookResult::Waiting),
+        }
     }
 
     async fn genesis(&self) -> Result<LookResult, Error> {

@@ -22,7 +22,7 @@ use crate::base::internal::ProposeRequest;
 use crate::base::internal::rpc::internal;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::peers::{calls, contents};
-use crate::routing::context::Context;
+use crate::routing::context::{AWAITS_UPGRADE, Context};
 use crate::tables::command::{self, Command, ConfirmVoters, NodeSeen, NodeState, Outcome, PlaceReplicas, ReplicasRow};
 use crate::tables::state::MetaState;
 use crate::tables::{group as meta, plan};
@@ -281,6 +281,9 @@ fn is_carried(leader: NodeId, voters: &BTreeSet<NodeId>, status: &Status, answer
 /// # Errors
 /// What the domain refused, or what a retry can heal.
 pub async fn propose(context: &Arc<Context>, command: Command) -> Result<Outcome, ApiError> {
+    if context.awaits_upgrade() {
+        return Err(ApiError::unavailable(AWAITS_UPGRADE));
+    }
     let epoch = context.meta.state().epoch();
     let outcome = if context.meta.leads() {
         context.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, epoch))?

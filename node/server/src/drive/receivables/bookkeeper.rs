@@ -10,7 +10,6 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use reckoner_raft::error::Error;
 use reckoner_sdk::task;
-use reckoner_shard::base::formats::SECOND_MACHINE;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{MINUTE, Timestamp};
@@ -31,7 +30,6 @@ use super::seller_totals;
 use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks;
 use super::webhooks::FailureStreak;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::test_clock::TimedLoop;
 use crate::drive::reconciler::{Reconcile, Wake};
 use crate::replica::payment_recall;
@@ -169,7 +167,8 @@ impl Reconcile for Bookkeeper {
             self.mail_start.0.start(context, "turning email on", start_mail(context.clone(), self.mail_start.1));
         }
 
-        let led: Vec<Shard> = context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun()).collect();
+        let led: Vec<Shard> =
+            context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun() && own.is_served()).collect();
         self.shards.retain(|id, _| led.iter().any(|shard| shard.id() == *id));
         led.iter().for_each(|shard| _ = self.shards.entry(shard.id()).or_default());
         let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| async move {
@@ -209,13 +208,11 @@ impl ShardWork {
         // A few calls that hang keep no other payment waiting.
         self.errands.retain(|(job, _)| !job.is_idle());
         let running: BTreeSet<PaymentId> = self.errands.iter().flat_map(|(_, open)| open.lock().clone()).collect();
-        let is_upgraded = shard.machine_version() >= SECOND_MACHINE;
-        let has_provider = context.provider.as_ref().is_some_and(|own| is_upgraded || !own.has_own_ids());
-        let may_pay = has_provider && !is_held && running.len() < errands::CALLS_MAX;
+        let may_pay = context.provider.is_some() && !is_held && running.len() < errands::CALLS_MAX;
 
         // After a restore, reminders wait until the provider's payments are back.
         let is_reconciled = !commerce.is_held && (context.provider.is_none() || commerce.book_awaited.is_none());
-        let may_mail = context.mailer.is_some() && commerce.mail_since.is_some() && is_upgraded && is_reconciled;
+        let may_mail = context.mailer.is_some() && commerce.mail_since.is_some() && is_reconciled;
         let mail_lanes = self.lanes.keys().filter(|lane| lane.1 == MAIL_LANE).count();
         let mail_room = if may_mail { MAIL_LANES_MAX.saturating_sub(mail_lanes) } else { 0 };
         let restored_at = commerce.restores.last().copied();
@@ -289,7 +286,7 @@ impl ShardWork {
         self.watch(context, shard, &due.watched);
 
         let (job, last) = &mut self.revenue;
-        if is_upgraded && job.is_idle() && (now.0 - last.get_or_insert(now).0).abs() >= REVENUE_INTERVAL {
+        if job.is_idle() && (now.0 - last.get_or_insert(now).0).abs() >= REVENUE_INTERVAL {
             *last = Some(now);
             job.start(context, "adding up revenue", revenue::store_totals(context.clone(), shard.clone()));
         }
@@ -319,9 +316,6 @@ impl ShardWork {
 }
 
 async fn start_mail(context: Arc<Context>, since: Timestamp) -> Result<bool, String> {
-    if !cluster_supports(&context, SECOND_MACHINE).await {
-        return Err("email needs every node to run this release".to_owned());
-    }
     provider_book::change_tables(&context, &CommerceChange::StartMail(since)).await.map_err(|error| error.words().1)
 }
 

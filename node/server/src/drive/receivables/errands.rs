@@ -12,12 +12,10 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use reckoner_raft::error::Error;
-use reckoner_shard::base::formats::{SECOND_MACHINE, THIRD_MACHINE};
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::cash::instrument::Means;
 use reckoner_shard::books::cash::payment::{Direction, Dispute, Notice, NoticeKind, PaymentState, RefusalClass};
-use reckoner_shard::books::cash::rounding::card_amount;
 use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::machine::command::{CommandOutcome, Done};
 use reckoner_shard::machine::receivables::books_query::Errand;
@@ -111,7 +109,7 @@ impl ProviderCalls {
             if errand.payment.state != PaymentState::Planned {
                 return (errand, own.answered("void", &order, own.provider.resolve(&order).await));
             }
-            match own.prepare(&errand, &order).await {
+            match own.provider.prepare(&order).await {
                 Ok(preparation) => (errand, Progress::Prepared(preparation)),
                 Err(why) => {
                     tracing::warn!(
@@ -125,14 +123,6 @@ impl ProviderCalls {
                 }
             }
         })
-    }
-
-    async fn prepare(&self, Errand { payment, .. }: &Errand, order: &Order) -> Result<Preparation, String> {
-        let is_rounded = self.provider.has_own_ids() && card_amount(payment.amount, payment.currency) != payment.amount;
-        if is_rounded && self.shard.machine_version() < THIRD_MACHINE {
-            return Err("rounding this amount needs every node to run this release; finish the upgrade".to_owned());
-        }
-        self.provider.prepare(order).await
     }
 
     /// Sends a payment that this leader has just begun.
@@ -159,19 +149,14 @@ impl ProviderCalls {
             Outcome::Accepted | Outcome::Received | Outcome::Refused => Ok(own),
             other => Err(format!("the provider returned the unexpected outcome {other:?}")),
         });
-        let mut notice =
-            answer.map(|own| notice_for(self.shard.machine_version() >= THIRD_MACHINE, &own)).unwrap_or_else(|why| {
-                tracing::warn!(
-                    payment = order.id,
-                    why,
-                    "no valid response from the payment provider; the payment's outcome will be checked later"
-                );
-                Notice::of(NoticeKind::Silent)
-            });
-        if notice.outcome == NoticeKind::Refused(RefusalClass::Minimum) && self.shard.machine_version() < SECOND_MACHINE
-        {
-            notice.outcome = NoticeKind::Refused(RefusalClass::Soft);
-        }
+        let notice = answer.map(|own| notice_of(&own)).unwrap_or_else(|why| {
+            tracing::warn!(
+                payment = order.id,
+                why,
+                "no valid response from the payment provider; the payment's outcome will be checked later"
+            );
+            Notice::of(NoticeKind::Silent)
+        });
         let answer = match notice.outcome {
             NoticeKind::Silent => "none",
             NoticeKind::Refused(class) => class.word(),
@@ -203,17 +188,6 @@ fn order_of(Errand { customer, payer, payment, source_provider_id }: &Errand, de
         provider_id: payment.provider_id.as_deref().map(str::to_owned),
         source_provider_id: source_provider_id.as_deref().map(str::to_owned),
         is_hosted: false,
-    }
-}
-
-/// The same as [`notice_of`], for replicas that may not know machine version 3. The class `lost` is the nearest to
-/// `merchant` that they can decode: it blames neither the payer nor the card.
-pub(super) fn notice_for(is_upgraded: bool, answer: &Answer) -> Notice {
-    match answer.class {
-        Some(provider::RefusalClass::Merchant) if !is_upgraded => {
-            notice_of(&Answer { class: Some(provider::RefusalClass::Lost), ..answer.clone() })
-        }
-        _ => notice_of(answer),
     }
 }
 

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_shard::base::formats::THIRD_MACHINE;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
@@ -17,7 +16,6 @@ use reckoner_shard::machine::command::Done;
 
 use super::errands;
 use super::unread_objects::UnreadObjects;
-use crate::apply::upgrade::cluster_supports;
 use crate::base::error::ApiError;
 use crate::drive::moves::rebalancer;
 use crate::outside::provider::{self, BookEntry, BookPage, Outcome, SavedCard};
@@ -61,7 +59,7 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     let Some(provider) = &context.provider else { return Ok(BookProgress::default()) };
     let page = provider.book(after).await;
     context.counts.provider_calls.with_label_values(&["book", if page.is_ok() { "taken" } else { "none" }]).inc();
-    let mut unread = UnreadObjects::of(context, provider.as_ref()).await;
+    let mut unread = UnreadObjects::of(context, provider.as_ref());
     let mut page = match page {
         Ok(page) => page,
         Err(why) => return Err(report_failure(context, unread, after, &why).await),
@@ -107,11 +105,9 @@ pub async fn record(context: &Arc<Context>, page: BookPage) -> Result<(BookProgr
     let is_restored = !context.meta.state().commerce().restores.is_empty();
     let all =
         page.entries.iter().map(|entry| (entry, true)).chain(page.unattributed.iter().map(|entry| (entry, false)));
-    let needs_upgrade = all.clone().any(|(entry, _)| entry.answer.class == Some(provider::RefusalClass::Merchant));
-    let is_upgraded = !needs_upgrade || cluster_supports(context, THIRD_MACHINE).await;
     for (entry, is_ours) in all.filter(|(entry, _)| is_younger(entry, oldest)) {
         let may_take_in = is_ours && (is_restored || entry.order.is_hosted);
-        match changes_of(entry, errands::notice_for(is_upgraded, &entry.answer), may_take_in) {
+        match changes_of(entry, errands::notice_of(&entry.answer), may_take_in) {
             Ok(changes) => entries.push(((entry, is_ours), changes)),
             Err(error) if is_ours => problem(entry, &error.to_string()),
             Err(_) => (),

@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use rand::seq::SliceRandom as _;
-use reckoner_shard::base::formats::THIRD_MACHINE;
 
-use crate::apply::upgrade::cluster_supports;
 use crate::outside::provider::{BookPage, Provider};
 use crate::outside::stripe::owner::ProviderMark;
 use crate::routing::context::Context;
@@ -25,13 +23,13 @@ const PAGE_KEY: &str = "";
 pub struct UnreadObjects {
     stored: BTreeMap<String, String>,
     current: BTreeMap<String, String>,
-    /// The provider has objects of its own, and every node can store the list.
+    /// The provider has objects of its own.
     is_kept: bool,
 }
 
 impl UnreadObjects {
-    pub async fn of(context: &Context, provider: &dyn Provider) -> UnreadObjects {
-        let is_kept = provider.has_own_ids() && cluster_supports(context, THIRD_MACHINE).await;
+    pub fn of(context: &Context, provider: &dyn Provider) -> UnreadObjects {
+        let is_kept = provider.has_own_ids();
         let stored = context.meta.state().commerce().book_unread.clone();
         UnreadObjects { current: stored.clone(), stored, is_kept }
     }

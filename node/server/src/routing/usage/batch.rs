@@ -13,7 +13,6 @@ use reckoner_sdk::proto::{self, push_reply};
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::machine::command::{BatchVerdict, Outcome, Verdict, VerdictRange};
 use reckoner_shard::machine::encoding::codec::decode_outcome;
-use reckoner_shard::machine::metering::sealing::SEALING_MACHINE;
 use reckoner_shard::usage::segment::{Batch, Mode};
 use tokio::time::Instant;
 
@@ -134,9 +133,7 @@ pub async fn count(
     }
     let has_ids = || is_local || read.segments.iter().any(|segment| segment.mode == Mode::ById);
     let applied = match leads {
-        true if replica.machine_version() >= SEALING_MACHINE && has_ids() => {
-            sealed_ids::propose(context, &replica, batch, is_brief).await?
-        }
+        true if has_ids() => sealed_ids::propose(context, &replica, batch, is_brief).await?,
         true => replica.push(batch).await.map(|applied| (applied, None)),
         false => Err(Error::NotLeader { leader: None }),
     };

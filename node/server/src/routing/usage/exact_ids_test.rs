@@ -1,4 +1,4 @@
-//! Ids of a `unique` meter over gRPC, across the upgrade to machine version 3.
+//! Ids of a `unique` meter over gRPC, across the upgrade from machine version 2.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{Document, GetUsageRequest, PushRowsRequest, UsageRow, VerdictKind};
+use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
@@ -65,14 +66,9 @@ async fn no_user_counts_twice_in_the_month_of_the_upgrade() {
     assert_eq!(send(&client, ("before", "2026-09-05"), &users, VerdictKind::Accepted).await, "3");
 
     cluster.stop_node(1).await;
-    machine.store(3, Ordering::Relaxed);
+    machine.store(MACHINE_VERSION, Ordering::Relaxed);
     cluster.restart(1).await.unwrap();
-    let switched = async {
-        while cluster.node(1).unwrap().context().shards.highest_machine() < 3 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, switched).await.unwrap();
+    cluster.ready(PATIENCE).await.unwrap();
 
     let client = cluster.client();
     assert_eq!(send(&client, ("before", "2026-09-05"), &users, VerdictKind::Duplicate).await, "3");

@@ -5,12 +5,12 @@
 use proptest::prelude::*;
 
 use super::test_node::*;
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::kind::Cause;
 use crate::books::action::{PayerAction, SlotAction};
 use crate::books::cash::payment::Route;
 use crate::machine::command::{Command, Done};
-use crate::machine::state::MACHINE_VERSION;
 use crate::machine::tests::test_shard::*;
 
 const CUSTOMERS: usize = 8;

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::test_node::*;
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::due::DueStep;
-use crate::machine::state::MACHINE_VERSION;
 use crate::machine::tests::test_shard::*;
 use crate::pricing::catalogue::Catalogue;
 

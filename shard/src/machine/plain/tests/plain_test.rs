@@ -6,12 +6,12 @@ use super::test_node::*;
 use crate::account::directory::ALWAYS;
 use crate::account::document::Close;
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::contract::document::ContractDocument;
 use crate::machine::command::*;
 use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages;
 use crate::machine::plain::plain_close::{GENERAL_CUT_MAX, PLAIN_CUT_MAX, PlainStanding};
-use crate::machine::state::MACHINE_VERSION;
 use crate::machine::tests::test_shard::*;
 use crate::usage::segment_writer::HeadMode;
 

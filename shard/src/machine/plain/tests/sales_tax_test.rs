@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::test_node::*;
-use crate::base::formats::SECOND_MACHINE;
 use crate::base::money::Rate;
 use crate::base::party::BillToDocument;
 use crate::base::profile::{CustomerProfile, ProfileChange};
@@ -215,7 +214,7 @@ fn locations_that_would_match_nothing_are_rejected() {
     for place in ["US,Calif.", "US,MA,2134", ",WA", "CA,WA"] {
         assert_eq!(move_to(&mut node, &names[0], place), Err(Reason::InvalidValue), "{place}");
     }
-    let mut old = TestNode::under(SECOND_MACHINE);
+    let mut old = TestNode::under(2);
     old.shard.ok(Command::Enrol(enrolment(&[("c0", 1)], None)));
     assert_eq!(move_to(&mut old, "c0", "US,WA"), Err(Reason::ResourceExhausted));
 

@@ -10,6 +10,7 @@ use crate::account::directory::ALWAYS;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
@@ -29,7 +30,7 @@ use crate::machine::invoicing::history::{HistoryPage, read_record};
 use crate::machine::plain::issued_month::{ListedBill, MonthPages};
 use crate::machine::plain::plain_fold::{DoubleFold, PlainWriters};
 use crate::machine::plain::plain_forecast::Forecaster;
-use crate::machine::state::{MACHINE_VERSION, State};
+use crate::machine::state::State;
 use crate::machine::tests::test_shard::*;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -191,7 +192,10 @@ impl TestNode {
                 let cycles = view.cycles(&root).unwrap();
                 let (billed, earlier) = cycles.refund_of(cycle, asked).unwrap();
                 let earlier: Vec<BillBody> = earlier.iter().map(body).collect();
-                (Vec::from_iter(refund_under(machine, &body(&billed), &earlier, &cycles.posted(), asked)), None)
+                (
+                    Vec::from_iter(refund_under(machine, &body(&billed), &earlier, &cycles.posted(), asked).unwrap()),
+                    None,
+                )
             }
             _ => {
                 let archives = view.archives_of(&root, cycle);

@@ -71,7 +71,6 @@ impl Records for RecordsService {
         let reply = RecordsAvailability {
             available: obstacle.is_none(),
             reason: obstacle.map(|error| error.words().1).unwrap_or_default(),
-            ..Default::default()
         };
         Ok(Response::new(reply))
     }

@@ -1,0 +1,188 @@
+//! The one table of what each machine version does: [`Rules`] for bills, and [`Feature`] for the state machine.
+//!
+//! A stored log, cycle or bill can name any released version, so a released row never changes. No other file compares a
+//! machine version with a number, which `tests/tidy` checks.
+
+/// The version of release 0.1.0, and of a shard before its first log entry.
+pub const FIRST_MACHINE: u32 = 1;
+
+/// The newest version of the state machine's behaviour and billing rules. This program also has every older one.
+pub const MACHINE_VERSION: u32 = 4;
+
+/// The oldest version under which a node serves, and so the oldest from which a rolling upgrade starts. A shard of an
+/// older version only replays its log and is upgraded.
+pub const OLDEST_SERVED_MACHINE: u32 = 3;
+
+/// Whether a shard of this version takes usage and commands.
+pub const fn is_served(machine: u32) -> bool {
+    machine >= OLDEST_SERVED_MACHINE
+}
+
+/// A version as bills and cycles store it. The first version stored none, which reads as 0.
+pub const fn machine_to_wire(machine: u32) -> u32 {
+    if machine == FIRST_MACHINE { 0 } else { machine }
+}
+
+/// The inverse of [`machine_to_wire`].
+pub const fn machine_from_wire(stored: u32) -> u32 {
+    if stored == 0 { FIRST_MACHINE } else { stored }
+}
+
+/// How credit notes are limited, and how they limit later bills.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CreditRules {
+    /// A credit note has one line with the bill's average tax (`billing/v1`).
+    AverageTax,
+    /// It has a line for each charge, and the cycle's total limits it (`billing/v2`).
+    CycleTotal,
+    /// The open amount of each charge limits it (`billing/open_items`).
+    OpenItems,
+}
+
+/// The billing rules of one machine version. A bill is computed, verified and printed by the rules that issued it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rules {
+    /// The version that a bill records.
+    pub machine: u32,
+    pub credits: CreditRules,
+    /// Amounts too large for [`CreditRules::OpenItems`] are limited by the cycle's total, instead of being rejected.
+    pub limits_overflow_by_total: bool,
+    /// Taxes are rounded in the bill's currency, and a tax of zero has a line.
+    pub itemizes_taxes: bool,
+    /// Proration credits and rebates return to the credit, prepayment or discount that paid the charge.
+    pub refills_funders: bool,
+    /// Bills post the purchase value of prepayments, which the journal books as a liability.
+    pub posts_liabilities: bool,
+    /// A fee that was paid before the customer's first cycle gets a proration credit.
+    pub credits_fees_before_first_cycle: bool,
+    /// A catalogue fee with `at_once` has its discounts and taxes on its purchase bill.
+    pub bills_catalogue_fees_at_once: bool,
+    /// Prorated tiers are computed without intermediate rounding.
+    pub prorates_tiers_exactly: bool,
+    /// Usage of the marketplace's `proceeds` is a seller's earnings.
+    pub has_sellers: bool,
+    /// A seller's reversed sales return the commission that was charged, not that of the list rate.
+    pub returns_charged_commission: bool,
+    /// Annual volume prices reprice earlier months with their minimums and private rates.
+    pub reprices_months_with_terms: bool,
+    /// The twelfth decimal of a prorated or converted amount decides no rounding tie.
+    pub rounds_ties_exactly: bool,
+    /// Each top-up has an invoice of its own, which keeps its rounding.
+    pub invoices_top_ups_singly: bool,
+    /// A discount that is granted after a fee was invoiced belongs to its own months of that fee.
+    pub dates_fee_discounts: bool,
+    /// Invoices show the days of each plan, the ledger's payment details and the bills that they lower.
+    pub prints_details: bool,
+}
+
+impl Rules {
+    /// The rules of [`MACHINE_VERSION`].
+    pub const NEWEST: Rules = Rules::of(MACHINE_VERSION);
+
+    pub const fn of(machine: u32) -> Rules {
+        let (from_2, from_3) = (machine >= 2, machine >= 3);
+        Rules {
+            machine,
+            credits: match machine {
+                ..2 => CreditRules::AverageTax,
+                2 => CreditRules::CycleTotal,
+                3.. => CreditRules::OpenItems,
+            },
+            limits_overflow_by_total: machine == 3,
+
+            itemizes_taxes: from_2,
+            refills_funders: from_2,
+            posts_liabilities: from_2,
+            credits_fees_before_first_cycle: from_2,
+            bills_catalogue_fees_at_once: from_2,
+            prorates_tiers_exactly: from_2,
+            has_sellers: from_2,
+
+            returns_charged_commission: from_3,
+            reprices_months_with_terms: from_3,
+            rounds_ties_exactly: from_3,
+            invoices_top_ups_singly: from_3,
+            dates_fee_discounts: from_3,
+            prints_details: from_3,
+        }
+    }
+
+    /// Whether credits follow [`CreditRules::OpenItems`].
+    pub const fn has_open_items(self) -> bool {
+        matches!(self.credits, CreditRules::OpenItems)
+    }
+
+    /// Whether a credit note has a line for each charge.
+    pub const fn has_credit_lines(self) -> bool {
+        !matches!(self.credits, CreditRules::AverageTax)
+    }
+}
+
+/// A behaviour of the state machine that a version introduced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Record ids move to disk when their memory is full, instead of being dropped.
+    IdsOnDisk,
+    /// Usage can restate totals.
+    RestatedTotals,
+    /// The general fold closes plain customers, on any terms.
+    GeneralClose,
+    /// Customers have profiles, sign up in one call, and can be ended, deleted and erased.
+    Profiles,
+    /// Contracts have grants and automatic top-ups, and a new version is checked against unbilled terms.
+    Grants,
+    /// Bills can be voided, and one-off invoices issued, in any cycle.
+    VoidsAndOneOffs,
+    /// Catalogue versions can change meters and add prices to closed cycles, and closes record unpriced usage.
+    CatalogueRevisions,
+    /// Shadow bills, cut-over by waves, and the loading of another cluster's customers.
+    Migration,
+
+    /// Prices can change from a day, also in closed cycles and before a scheduled version.
+    DatedPrices,
+    /// A sign-up, grant or subscription change is one command, with dates, add-ons and events.
+    CustomerChanges,
+    /// Profiles have a city, a postal code and a state, and keep the versions that bills name.
+    Locations,
+    /// Idle customers are compressed.
+    PackedCustomers,
+    /// A `unique` meter compares ids as written.
+    ExactIds,
+    /// A record id is compared with all stored ids of its producer, and binds the producer for its own customer only.
+    StrictRecordIds,
+    /// Usage of a customer's last cycle is rejected if no catalogue version can bill it.
+    LastCycleCheck,
+    /// Sellers have their own usage limits, and no record can write their earnings.
+    SellerLimits,
+    /// Records can have properties, and wait for the usage archive.
+    UsageArchive,
+    /// A one-off invoice's reference and a billed fee's id stay used.
+    ReservedNames,
+    /// The corrected contract of a void outlasts plan changes and grants.
+    LastingCorrections,
+    /// Bulk closes count shadow bills apart.
+    ShadowBillCount,
+    /// Payments are rounded and combined as card providers require, and late or excess disputes are booked.
+    ProviderRules,
+    /// The ledger has value dates, reports changed bills, and releases advances that a negative bill leaves.
+    DatedLedger,
+}
+
+impl Feature {
+    /// The first version that has the feature.
+    pub const fn since(self) -> u32 {
+        use Feature::*;
+        match self {
+            IdsOnDisk | RestatedTotals | GeneralClose | Profiles | Grants | VoidsAndOneOffs | CatalogueRevisions
+            | Migration => 2,
+            DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
+            | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
+            | ProviderRules | DatedLedger => 3,
+        }
+    }
+}
+
+/// Whether a machine version has a feature.
+pub const fn supports(machine: u32, feature: Feature) -> bool {
+    machine >= feature.since()
+}

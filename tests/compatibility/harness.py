@@ -23,6 +23,12 @@ class Failure(Exception):
     """The binary did not do what was expected."""
 
 
+def expect(what: str, found: object, expected: object) -> None:
+    if found != expected:
+        raise Failure(f"{what}: found {found}, expected {expected}")
+    print(f"  ok  {what}: {found}", flush=True)
+
+
 def wait_until(what: str, is_true: Callable[[], object]) -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not is_true():
@@ -109,9 +115,11 @@ class Installation:
     def json(self, line: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
         return json.loads(self.run(f"{line} -o json", exit_codes))
 
-    def call(self, request: str, token: str = "", body: object = None) -> tuple[int, Any]:
+    def call(
+        self, request: str, token: str = "", body: object = None, headers: dict[str, str] | None = None
+    ) -> tuple[int, Any]:
         """Makes an HTTP call such as `GET /v1/me`. Returns the status, and the body as JSON if it is JSON."""
-        headers = {"authorization": f"Bearer {token}"} if token else {}
+        headers = (headers or {}) | ({"authorization": f"Bearer {token}"} if token else {})
         headers |= {} if body is None else {"content-type": "application/json"}
         method, path = request.split(" ")
         connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)

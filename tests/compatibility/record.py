@@ -1,11 +1,12 @@
-"""Records the fixtures and interfaces of a release. Run it once, with the release's own binary:
+"""Records the stored data of a release. Run it once, with the release's own binary:
 
     python3 tests/compatibility/record.py --source CHECKOUT --binary CHECKOUT/target/release/reckoner
 
-It writes the files that tests/releases/COMMIT lacks, and never replaces one.
+It writes tests/releases/COMMIT/stored.tar.xz, and never replaces that file.
 """
 
 import argparse
+import io
 import json
 import lzma
 import shutil
@@ -16,13 +17,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-import interfaces
+import operations
 import required_data
-import rust_programs
 import scenario
-from harness import RELEASES, Installation
-
-FILE_NAMES = {"stored": "stored.tar.xz", "interfaces": interfaces.FILE_NAME, "programs": rust_programs.FILE_NAME}
+from harness import RELEASES, Failure, Installation
 
 
 def save_bills(installation: Installation) -> None:
@@ -48,71 +46,71 @@ def without_origin(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def record_data(binary: Path, folder: Path, archive: Path) -> None:
-    with Installation(binary, folder) as installation:
-        story = scenario.Scenario(installation)
-        story.play()
-
-    # The answers come from a copy, so that the stored directory stays as the crash left it.
-    shutil.copytree(folder / "data", folder / "copy")
-    with Installation(binary, folder) as installation:
+def record_answers(binary: Path, stored: Path, copy: Path, story: scenario.Scenario) -> dict[str, Any]:
+    """Checks the stored data, and adds its bills and a restored directory. Returns the answers to the queries."""
+    # A node changes its data directory and its usage archive, which must stay as the crash left them.
+    shutil.copytree(stored, copy)
+    token = story.tokens["admin"]
+    with Installation(binary, copy) as installation:
         installation.set_clock(scenario.END)
-        node = installation.serve("copy")
-        required_data.check(installation, "data", story.tokens["admin"], has_tail=True)
-        answers: dict[str, Any] = {
-            query: scenario.answer(installation, query, story.tokens["admin"]) for query in scenario.queries()
-        }
-        save_bills(installation)
         # Only a restored directory is sure to have a snapshot of the cluster's metadata.
         installation.run("node restore --from backup --data-dir data-restored")
+        shutil.copytree(copy / "data-restored", stored / "data-restored")
+        required_data.check_files(installation, stored)
+
+        node = installation.serve("data")
+        operations.await_close(installation)
+        required_data.check(installation, stored / "data", story, has_tail=True)
+        answers = {query: scenario.answer(installation, query, token) for query in scenario.queries()}
+        save_bills(installation)
 
         installation.stop(node)
-        installation.run("node restore --from backup --data-dir copy-restored")
-        installation.serve("copy-restored")
-        required_data.check(installation, "data-restored", story.tokens["admin"], has_tail=False)
-
-    manifest = {"now": scenario.END, "tokens": story.tokens, "event": scenario.EVENT, "answers": answers}
-    (folder / "manifest.json").write_text(json.dumps(manifest, indent=1))
-    names = ["manifest.json", ".config", "data", "data-restored", "backup", "exported", "printed"]
-    names += [line.split()[-1] for line, _ in story.outputs if line.startswith("usage push")]
-    with tarfile.open(archive, "w:xz") as tar:
-        for name in names:
-            tar.add(folder / name, name, filter=without_origin)
+        installation.serve("data-restored")
+        operations.await_close(installation)
+        required_data.check(installation, stored / "data-restored", story, has_tail=False)
+    for name in ["exported", "printed"]:
+        shutil.copytree(copy / name, stored / name)
+    return answers
 
 
-def record_interfaces(source: Path, binary: Path, rustdoc: Path | None, file: Path) -> None:
-    facts = interfaces.collect(source, binary, rustdoc)
-    file.write_bytes(lzma.compress("".join(f"{fact}\n" for fact in sorted(facts)).encode()))
+def record(binary: Path, folder: Path) -> bytes:
+    """Plays the scenario in an empty folder, and returns the contents of stored.tar.xz."""
+    stored = folder / "stored"
+    stored.mkdir()
+    with Installation(binary, stored) as installation:
+        story = scenario.Scenario(installation)
+        story.play()
+    answers = record_answers(binary, stored, folder / "copy", story)
+    manifest = {"now": scenario.END, "tokens": story.tokens, "event": scenario.EVENT, "link": story.self_serve.link}
+    (stored / "manifest.json").write_text(json.dumps(manifest | {"answers": answers}, indent=1))
+
+    names = ["manifest.json", ".config", "data", "data-restored", "backup", "exported", "printed", "archive"]
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as tar:
+        for name in [*names, operations.REPOSITORY, operations.KEY_FILE, *story.usage_files]:
+            tar.add(stored / name, name, filter=without_origin)
+    if bytes(folder) in buffer.getvalue():
+        raise Failure(f"the data names the folder {folder}, so it would not work elsewhere")
+    # The largest dictionary finds the repetitions between the data directories and the backup.
+    return lzma.compress(buffer.getvalue(), preset=9)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--source", type=Path, required=True, help="a checkout of the release's commit")
     parser.add_argument("--binary", type=Path, required=True, help="the binary built from it")
-    parser.add_argument("--only", choices=FILE_NAMES, help="record only this file")
-    parser.add_argument("--rustdoc", type=Path, help="a folder with rustdoc's JSON of the crates; built if absent")
     arguments = parser.parse_args()
     git = ["git", "-C", arguments.source, "rev-parse", "--short=8", "HEAD"]
-    target = RELEASES / subprocess.run(git, capture_output=True, text=True, check=True).stdout.strip()
-    wanted = [arguments.only] if arguments.only else list(FILE_NAMES)
-    missing = [part for part in wanted if not (target / FILE_NAMES[part]).exists()]
-    if not missing:
-        names = " and ".join(FILE_NAMES[part] for part in wanted)
-        parser.error(f"{target} already has {names}, and the fixtures of a release are never rewritten")
+    commit = subprocess.run(git, capture_output=True, text=True, check=True).stdout.strip()
+    target = RELEASES / commit / "stored.tar.xz"
+    if target.exists():
+        parser.error(f"{target} exists, and the fixtures of a release are never rewritten")
 
-    for part in missing:
-        with tempfile.TemporaryDirectory() as temporary:
-            result = Path(temporary, FILE_NAMES[part])
-            if part == "stored":
-                record_data(arguments.binary, Path(temporary), result)
-            elif part == "programs":
-                rust_programs.record(arguments.source, result)
-            else:
-                record_interfaces(arguments.source, arguments.binary, arguments.rustdoc, result)
-            target.mkdir(exist_ok=True)
-            with (target / result.name).open("xb") as file:
-                file.write(result.read_bytes())
-        print(f"wrote {target / result.name}; commit it")
+    with tempfile.TemporaryDirectory() as folder:
+        contents = record(arguments.binary, Path(folder))
+    target.parent.mkdir(exist_ok=True)
+    target.write_bytes(contents)
+    print(f"wrote {target}; commit it")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,7 @@
 """Seven months in the life of a small installation, through the command line and HTTP.
 
-A release's fixtures are what this scenario leaves behind, and the JSON keys of a binary are those that it prints here.
-Add steps for new features, but remove none: the interface check expects every key of every release again.
-The customers for the features of release 0.2.0 are in storefront.py.
+A release's fixtures are the data that this scenario leaves behind. Add steps for each new stored feature. The features
+of release 0.2.0 are in storefront.py, and those of 0.3.0 in self_serve.py and operations.py.
 """
 
 import re
@@ -11,15 +10,19 @@ import signal
 from pathlib import Path
 from typing import Any
 
+import operations
+import self_serve
 import storefront
-from harness import ROOT, Failure, Installation, free_address, wait_until
+from harness import Failure, Installation, free_address, wait_until
 
 CUSTOMERS = ["acme", "globex", "hooli", "included", "unrefunded", "abroad", "plain-1", "plain-2", "plain-3"]
-CUSTOMERS += storefront.CUSTOMERS
+CUSTOMERS += storefront.CUSTOMERS + self_serve.CUSTOMERS
 
 # January to June are closed, and July is open.
 OPEN_MONTH = 7
-END = "2025-07-20T12:00:00"
+
+# The tests start at this time. Holds expire, and waiting rows of the usage archive are published, an hour after 09:00.
+END = "2025-07-20T09:15:00"
 
 HEADER = "id,account,service,usage_type,region,quantity,start\n"
 USAGE = [
@@ -46,17 +49,19 @@ EVENT = {
 
 
 class Scenario:
-    """Plays the scenario. `outputs` has the JSON of every step, and `tokens` the text of each token by its name."""
+    """Plays the scenario. `usage_files` names the pushed files, and `tokens` has each token's text by its name."""
 
     def __init__(self, installation: Installation) -> None:
         self.installation = installation
-        self.outputs: list[tuple[str, Any]] = []
+        self.usage_files: list[str] = []
         self.tokens: dict[str, str] = {}
         self.address = free_address()
         self.storefront = storefront.Storefront(installation, self.step)
+        self.self_serve = self_serve.SelfServe(installation, self.step)
+        self.operations = operations.Operations(installation, self.step)
 
     def play(self) -> None:
-        """Leaves `data` after a crash in July, with a log beyond its snapshots, and `backup` from just before that log."""
+        """Leaves `data` after a crash in July, with a log tail, and `backup` from just before that tail."""
         installation, sandbox = self.installation, free_address()
         shutil.copytree(Path(__file__).parent / "inputs", installation.folder, dirs_exist_ok=True)
         installation.set_clock("2025-01-01T09:00:00")
@@ -68,32 +73,57 @@ class Scenario:
 
         self.sign_up()
         self.storefront.sign_up()
+        self.operations.sign_up()
         for month in range(1, OPEN_MONTH):
             self.advance(f"2025-{month + 1:02}-06T09:00:00")
             self.await_renewal(f"2025-{month + 1:02}")
-            self.push(f"usage-{month}.csv", USAGE, f"2025-{month:02}-20")
-            if month == 3:
-                self.step("bills issue --customer acme --cycle 2025-03")
-                self.push("after-interim.csv", USAGE[:1], "2025-03-25")
-            self.storefront.before_close(month)
+            self.before_close(month)
             self.step(f"cycles close --all --cycle 2025-{month:02}")
-            if month == 1:
-                self.collect()
-            if month == 2:
-                self.reverse()
-            if month == 3:
-                self.await_bill("hooli", "shortfall")
-                # A node keeps two generations of snapshots, and this makes the older one.
-                self.step("cluster backup --to backup-april")
-            self.storefront.after_close(month)
+            self.after_close(month)
+
+        installation.environment |= operations.PLAIN_BACKUPS
+        self.advance("2025-07-07T09:00:00")
+        self.operations.await_backups(1)
+        self.operations.create_key()
+        installation.environment |= operations.ENCRYPTED_BACKUPS
         self.advance("2025-07-20T09:00:00")
+        self.operations.await_backups(2)
+
         self.open_month()
         installation.stop(self.node, signal.SIGKILL)
+        self.operations.unblock_close()
 
-    def step(self, line: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
-        output = self.installation.json(line, exit_codes)
-        self.outputs.append((line, output))
-        return output
+    def before_close(self, month: int) -> None:
+        self.push(f"usage-{month}.csv", USAGE, f"2025-{month:02}-20")
+        if month == 1:
+            self.operations.before_january_close()
+        if month == 3:
+            self.step("bills issue --customer acme --cycle 2025-03")
+            self.push("after-interim.csv", USAGE[:1], "2025-03-25")
+        if month == 6:
+            self.self_serve.before_june_close()
+        self.storefront.before_close(month)
+
+    def after_close(self, month: int) -> None:
+        if month == 1:
+            self.collect()
+            self.operations.after_january_close()
+        if month == 2:
+            self.reverse()
+        if month == 3:
+            self.await_bill("hooli", "shortfall")
+        if month == 5:
+            self.operations.start_archive()
+            self.self_serve.in_june()
+        if month == 6:
+            self.self_serve.after_june_close()
+            self.operations.lock_books()
+        self.storefront.after_close(month)
+
+    def step(self, line: str) -> Any:
+        if line.startswith("usage push"):
+            self.usage_files.append(line.split()[-1])
+        return self.installation.json(line)
 
     def advance(self, now: str) -> None:
         self.installation.stop(self.node)
@@ -171,6 +201,9 @@ class Scenario:
         self.await_event("signal.raised")
         self.step("bills issue --customer hooli --cycle 2025-07")
         self.storefront.before_backup()
+        self.self_serve.before_backup(self.tokens["admin"])
+        self.operations.begin_close()
+        self.step("cluster backup now")
         self.step("cluster backup --to backup")
 
         # A backup takes a snapshot of every shard, so these are only in the log.
@@ -180,63 +213,7 @@ class Scenario:
         if status != 200:
             raise Failure(f"the event was rejected: {verdicts}")
         self.storefront.after_backup()
-
-    def tour(self) -> None:
-        """Runs the remaining commands for their JSON keys alone. It needs a running node, and changes its data."""
-        prices = ROOT / "examples/price-lists/oci-prices-usd.json"
-        for line in [
-            "version",
-            "config show",
-            "authority",
-            "env",
-            "console",
-            "cluster status --wait 1",
-            "cluster init",
-            "cluster nodes list",
-            "cluster shards list",
-            "cluster shards scale 3 --plan",
-            "cluster shards check --watch",
-            "cluster leaders balance --plan",
-            "cluster backup verify backup",
-            "node restore --from backup --data-dir restored",
-            "node recover --data-dir restored",
-            "accounts move lab --to hooli --at 2025-09-01 --plan",
-            "token rotate meter",
-            "token link --customer acme",
-            "token whoami",
-            f"catalogue import --from oci -f {prices} --name oci --effective 2025-01 --out oci.yaml",
-            "bills export --customer acme --cycle 2025-02 --out acme.json",
-            "bills verify acme.json",
-            "bills print --customer acme --bill acme-0001 --out acme.html",
-            "export focus --cycle 2025-02 --out focus",
-            "subscriptions cancel --customer globex --plan",
-            "cycles close --customer acme --cycle 2025-06",
-            "bills void --customer plain-1 --bill plain-1-0001 --reason address --confirm",
-            "bills create --customer plain-1 --reference order-1 --line Workshop 1 100",
-            "bills unpriced",
-            "numbers list",
-            "receivables list",
-            "receivables ageing",
-            "receivables revenue",
-            "mail list",
-            "customers create umbrella --catalogue simple --name Umbrella",
-            "customers update umbrella --email billing@umbrella.example",
-            "customers credit umbrella --id welcome --amount 5",
-            "accounts add umbrella-lab --customer umbrella",
-            "customers end umbrella --on 2025-09-11",
-            "customers show umbrella",
-            "customers delete umbrella",
-            "catalogue set-price simple bytes --from 2030-01 --tier :2 --dry-run",
-            "payments reconcile",
-            "cluster describe",
-            "accounts export --customer acme --out moved",
-        ]:
-            self.step(line, (0, 2, 3))
-        quickstart = ROOT / "examples/quickstart"
-        self.step(f"simulate -f {quickstart} --usage {quickstart}/usage.jsonl --cycle 2026-09")
-        # It lists the differences and, from 0.3.0 on, also fails, because acme cannot change its catalogue.
-        self.step(f"diff -f {quickstart}", (1, 2))
-        self.step("doctor --data-dir unused --listen 127.0.0.1:0", (0, 3))
+        self.self_serve.after_backup(self.tokens["admin"])
 
 
 def queries() -> list[str]:
@@ -265,7 +242,13 @@ def queries() -> list[str]:
         "customers/nobody",
     ]
     paths += ["catalogues", "payments", "openings", "work", "tokens", "cycles/2025-06", "exports/2025-02/bills"]
-    return lines + [f"GET /v1/{path}" for path in paths] + storefront.queries()
+    return (
+        lines
+        + [f"GET /v1/{path}" for path in paths]
+        + storefront.queries()
+        + self_serve.queries()
+        + operations.queries()
+    )
 
 
 def answer(installation: Installation, query: str, token: str) -> Any:

@@ -5,18 +5,23 @@ import os
 import re
 import tarfile
 import tempfile
+import time
 import unittest
+from datetime import datetime, timedelta
+from decimal import Decimal
 from pathlib import Path
 
+import operations
 import scenario
+import self_serve
 import storefront
 from harness import RELEASES, ROOT, Installation, storage_format, wait_until
-from interfaces import breaks
 
 BINARY = Path(os.environ.get("RECKONER_BINARY", ROOT / "target/debug/reckoner"))
 
-# A position in the log moves with every start. The body of an estimate names the current machine version.
-VOLATILE = {"position", "positions"}
+# A position in the log moves with every start, and each request has its own id. The body of an estimate names the
+# current machine version.
+VOLATILE = {"position", "positions", "request_id"}
 VOLATILE_IN_ESTIMATES = {"body", "body_hash"}
 
 
@@ -46,6 +51,11 @@ def is_corrected(recorded, found, path):
     return path.endswith(".recurring") and (recorded, found) == ("555.48", "545.35")
 
 
+def in_fixed_order(journal):
+    """A journal's transactions. Those of the close in progress come last, because their shards finish in any order."""
+    return sorted(journal.split("\n\n"), key=lambda text: text if "customer: closing-" in text else "")
+
+
 def differences(recorded, found, path=""):
     """Where an answer lacks or changes something that was recorded. It may have further keys."""
     if isinstance(recorded, dict) and isinstance(found, dict):
@@ -57,6 +67,8 @@ def differences(recorded, found, path=""):
     elif isinstance(recorded, list) and isinstance(found, list) and len(recorded) == len(found):
         for at, (one, other) in enumerate(zip(recorded, found, strict=True)):
             yield from differences(one, other, f"{path}[{at}]")
+    elif path == ".journal":
+        yield from differences(in_fixed_order(recorded), in_fixed_order(found), path + ".transactions")
     elif is_reworded(recorded, found) or is_corrected(recorded, found, path):
         return
     elif recorded != found and not path.endswith(".detail"):
@@ -158,6 +170,8 @@ class Release:
                 if bill["number"] not in self.issued_in_tail
             ]
             file.write_text(json.dumps(recorded))
+            if not recorded["bills"]:
+                file.unlink()
         for number in [*self.issued_in_tail, *self.voided_in_tail]:
             next((self.folder / "printed").glob(f"*.{number}.html")).unlink()
 
@@ -264,7 +278,7 @@ class ReleaseWithStorefront(Release):
         last = {number.split("-")[0]: number for number in sorted(issued)}
         self.reckoner.run("numbers resume " + " ".join(f"--last {number}" for number in last.values()))
         lost = issued - set(invoice_numbers(self.storefront_bills()))
-        self.assertEqual(len(lost), len(self.issued_in_tail))
+        self.assertEqual(len(lost), len(ReleaseWithStorefront.issued_in_tail))
         return lost
 
     def resend_record_ids(self, has_tail):
@@ -370,6 +384,210 @@ class ReleaseWithStorefront(Release):
             self.assertEqual(found, [f"{series}-{first + at:04}" for at in range(len(found))])
 
 
+class ReleaseWithSelfServe(ReleaseWithStorefront):
+    """The tests of a release from 0.3.0 on, whose fixtures also have the data of self_serve.py and operations.py."""
+
+    issued_in_tail = (*ReleaseWithStorefront.issued_in_tail, "wallet-0003")
+
+    def setUp(self):
+        super().setUp()
+        self.started = time.monotonic()
+
+    def serve(self, data_dir, now=None):
+        super().serve(data_dir, now)
+        operations.await_close(self.reckoner)
+
+    def test_a_directory_that_the_release_restored_opens(self):
+        """Its shards equal those of the backup, so this test uses only what its snapshot of the metadata holds."""
+        self.serve("data-restored")
+        self.check_tokens()
+        self.resume_numbering()
+        self.use_archive(has_tail=False)
+        self.use_archived_payments()
+        self.finish_close()
+        self.reverse_old_bills()
+        self.check_locked_months()
+
+    def test_scheduled_backups_restore_and_go_on(self):
+        location = f"{operations.REPOSITORY} --key-file {operations.KEY_FILE}"
+        backups = operations.backup_ids(self.reckoner)
+        self.assertEqual(len(backups), 3)
+        # July's 300 GB of plain-1 arrived before the last backup, and its other 300 GB after it.
+        for backup, gigabytes in zip(backups, [0, 0, 300], strict=True):
+            self.reckoner.run(f"node restore --from {location} --backup {backup} --data-dir {backup}")
+            node = self.reckoner.serve(backup)
+            self.assertEqual(self.usage("plain-1"), gigabytes)
+            # (2,000 - 900 retracted) x 0.01
+            self.assertEqual(len(self.verified("logger", "2025-06")), 2)
+            self.assertEqual(self.total("logger", "2025-06"), 11)
+            self.reckoner.stop(node)
+
+        # The original cluster adds a backup that builds on the release's files.
+        self.reckoner.environment |= operations.ENCRYPTED_BACKUPS
+        self.serve("data")
+        added = self.reckoner.json("cluster backup now")
+        self.assertLess(added["uploaded_bytes"], added["stored_bytes"])
+        self.reckoner.run(f"cluster backup verify {location} --backup {added['id']}")
+
+    def go_on(self, has_tail):
+        self.use_holds(has_tail)
+        self.repeat_idempotent_call(has_tail)
+        self.use_archive(has_tail)
+        self.use_counters()
+        self.use_archived_payments()
+        self.finish_close()
+        self.reckoner.run("subscriptions end --customer team --from 2025-07-26")
+        # 1,000 x 0.01 x 1.10, because June keeps the tax of Seattle after the move to Yakima.
+        self.push_usage(self_serve.row("seattle", "tokens", 1000, "06-11"))
+        self.reckoner.run("bills issue --customer seattle --cycle 2025-06")
+        self.assertEqual(self.bills("seattle", "2025-06")[-1]["payable"], "11.00")
+
+        # This also corrects and refunds bills of the locked months, and closes July for all customers.
+        super().go_on(has_tail)
+        self.check_self_serve_july(has_tail)
+        self.check_locked_months()
+
+    def check_locked_months(self):
+        for query in operations.locked_reports():
+            changes = differences(self.manifest["answers"][query], self.reckoner.json(query))
+            # A report shows each customer's current name.
+            self.assertEqual([change for change in changes if ".name: " not in change], [], query)
+
+    def call(self, request, body=None, headers=None):
+        status, answer = self.reckoner.call(request, self.tokens["admin"], body, headers)
+        self.assertEqual(status, 200, answer)
+        return answer
+
+    def push_usage(self, *rows):
+        report = self.push(
+            [f"new/{rows[0].split(',')[0]}/{at},{row}" for at, row in enumerate(rows)], header=self_serve.HEADER
+        )
+        self.assertEqual(report["duplicate"], 0)
+
+    def usage(self, customer):
+        counters = self.reckoner.json(f"usage get --customer {customer} --cycle 2025-07")["counters"]
+        return sum(Decimal(counter["quantity"]) for counter in counters)
+
+    def total(self, customer, cycle):
+        return sum(Decimal(bill["payable"]) for bill in self.bills(customer, cycle))
+
+    def check_tokens_left(self, tokens):
+        """The cap of `wallet` allows exactly so many further tokens."""
+        now = datetime.fromisoformat(self.manifest["now"]) + timedelta(seconds=time.monotonic() - self.started)
+        events = [self_serve.event("probe", count, f"{now.isoformat()}Z") for count in [tokens, tokens + 1]]
+        answers = [self.call("POST /v1/authorizations?feature=large&dry_run=true", event) for event in events]
+        self.assertEqual([answer["allowed"] for answer in answers], [True, False])
+
+    def use_holds(self, has_tail):
+        # The top-up of 100 and the credit of 5 have paid for 3,000 tokens in June and 1,000 in July, which leaves 65.
+        # 2,000 tokens are held. The log adds a top-up of 25 and a hold of 1,000.
+        self.check_tokens_left(6000 if has_tail else 4500)
+
+        # The first hold is settled with 1,200 tokens, and the second is released.
+        self.call("POST /v1/events", self_serve.HOLD | {"data": {"quantity": 1200}})
+        if has_tail:
+            self.call("DELETE /v1/authorizations?account=wallet&source=gateway&id=tail-held")
+        self.reckoner.run("customers top-up wallet --id order-1 --amount 100")
+        self.check_tokens_left(7800 if has_tail else 5300)
+
+        # Without its automatic top-ups, the wallet runs empty.
+        self.reckoner.run("customers auto-top-up wallet --stop")
+        self.push_usage(self_serve.row("wallet", "tokens", 10000, "07-19"))
+
+    def repeat_idempotent_call(self, has_tail):
+        """A backup has the link, but not the response that its idempotency key repeats."""
+        link = self.manifest["link"]
+        self.assertEqual(self.call(*self_serve.LINK_CALL) == link, has_tail)
+        self.assertEqual(self.reckoner.call("GET /v1/customers/wallet/bills", link["path"].split("#")[1])[0], 200)
+
+    def use_archive(self, has_tail):
+        if not has_tail:
+            self.reckoner.run(f"archive set {operations.ARCHIVE}-2 --copy-from {operations.ARCHIVE}")
+        self.assertEqual(
+            self.reckoner.json("usage push -f self_serve/large.csv")["duplicate"], self_serve.LARGE_RECORDS
+        )
+        # The stored rows tell both commands what they have done already, so only build 44 is new to them.
+        self.reckoner.run(
+            "usage backfill --customer logger --meter images --from-meter tokens --quantity images --apply"
+        )
+        self.reckoner.run("usage retract --customer logger --meter tokens --where build=41 --where build=44 --apply")
+
+        # Builds up to 44 were in files, the records without a build in a waiting block, and build 45 in the log.
+        groups = self.reckoner.json("usage records --customer logger --meter tokens --from 2025-06-01 --by build")[
+            "groups"
+        ]
+        expected = {"40": 600, "41": 0, "42": 500, "43": 100, "44": 0, "": self_serve.LARGE_RECORDS}
+        found = {group["values"][0]: Decimal(group["counted"]) for group in groups}
+        self.assertEqual(found, expected | ({"45": 400} if has_tail else {}))
+
+    def use_counters(self):
+        """Adds records whose effect depends on what each counter has stored."""
+        self.push_usage(
+            self_serve.row("gauges", "requests", 9, "07-19"),
+            self_serve.row("gauges", "servers", 3, "07-19"),
+            self_serve.row("gauges", "domains", 8, "07-11"),
+            self_serve.row("gauges", "users", "007", "07-19"),
+            self_serve.row("gauges", "users", "bob", "07-19"),
+            self_serve.row("gauges", "disk", -31, "07-19"),
+            self_serve.row("gauges", "link", 5, "07-19"),
+            self_serve.row("tokyo", "tokens", 300, "07-02T15:30:00Z"),
+            self_serve.row("fleet-100", "tokens", 90, "07-19"),
+        )
+
+    def use_archived_payments(self):
+        def balance():
+            return self.reckoner.json("payers show --customer cheque")["payers"][0]["balances"][0]["balance"]
+
+        # Payments of 30 and 20 settled January's bill. A repetition adds nothing, and a return opens the bill again.
+        self.reckoner.run("payments receive --customer cheque --amount 20 --reference second")
+        self.assertEqual(balance(), "0.00")
+        payments = self.manifest["answers"]["payments list"]["payments"]
+        [first] = [payment for payment in payments if (payment["customer"], payment["amount"]) == ("cheque", "30.00")]
+        self.reckoner.run(f"payments report {first['id']} --customer cheque --outcome returned")
+        self.assertEqual(balance(), "30.00")
+        # This value date is in a locked month.
+        self.reckoner.run("payments receive --customer cheque --amount 30 --reference third --date 2025-03-10")
+        self.assertEqual(balance(), "0.00")
+
+    def finish_close(self):
+        """Checks the bills that the node has issued for the close in progress, and closes the months up to June."""
+        for customer, calls in operations.CLOSING.items():
+            self.assertEqual(len(self.verified(customer, operations.CLOSING_CYCLE)), 1)
+            # A call costs 0.10.
+            self.assertEqual(self.total(customer, operations.CLOSING_CYCLE), calls / 10)
+        for cycle in [operations.CLOSING_CYCLE, *(f"2025-{month:02}" for month in range(1, 7))]:
+            self.reckoner.run(f"cycles close --all --cycle {cycle}")
+
+    def check_self_serve_july(self, has_tail):
+        expected = {
+            # (1,500 + 1,200 + 10,000 - 500 included) x 0.01, less the credit of 5 and the 70 left from June.
+            # The last top-up is invoiced in July and then used up, so it leaves the total as it is.
+            "wallet": "47.00",
+            # 20 days x (5 x 1.00 + 2 x 0.50 for the seats, and 2.00 for the add-on, which ended with them).
+            "team": "160.00",
+            # (12 days after the trial x 1.00 + 1,000 x 0.01) x 0.5
+            "tokyo": "11.00",
+            # 20,000 x 0.01 with 6.5% + 1.5% in Yakima, or with 6.5% + 2.5% + 1% in Seattle.
+            "seattle": "216.00" if has_tail else "220.00",
+            # 30,000 x 0.01 x (1 + 3% + 5%)
+            "denver": "324.00",
+            # (100 + 280 tokens, and 400 in the log) x 0.01 + 100 images x 0.04 + 200 images from 16 July x 0.03
+            "logger": "17.80" if has_tail else "13.80",
+            # 4 requests x 0.01 + a peak of 4 servers x 100 + the latest 7 domains x 0.10 + 4 users x 1,000
+            # + (31 GB from June, and 31 GB for 7 of 31 days) x 1 + 3 Mbps in the 38th highest hour x 10,000
+            "gauges": "34438.74",
+            # 4,000 x 0.01 are raised to the minimum, and the coupon has ended.
+            "minimum": "100.00",
+            # 30,000 x 0.01, and the shortfall of 1,000 - 200 in June - 300.
+            "committed": "800.00",
+            # (101 x 10 + 90) x 0.01
+            "fleet": "11.00",
+        }
+        self.assertEqual({customer: f"{self.total(customer, '2025-07'):.2f}" for customer in expected}, expected)
+        for customer in expected:
+            self.verified(customer, "2025-07")
+
+
 class Comparisons(unittest.TestCase):
     def test_an_answer_may_gain_keys_but_not_lose_or_change_them(self):
         recorded = {"a": [{"b": "1"}], "position": 1}
@@ -383,19 +601,11 @@ class Comparisons(unittest.TestCase):
         self.assertEqual([*differences(without, untaxed), *differences(untaxed, untaxed)], [])
         self.assertEqual(len(list(differences(untaxed, without))), 1)
 
-    def test_an_interface_may_grow_but_not_shrink_or_demand_more(self):
-        released = {"command a", "command a --x", "command a requires --x"}
-        self.assertEqual(breaks(released, {"command a", "command a --x", "command b", "command b requires --y"}), [])
-        self.assertEqual(breaks(released, {"command a"}), ["removed or changed: command a --x"])
-        self.assertEqual(
-            breaks(released, released | {"command a requires --y"}), ["newly required: command a requires --y"]
-        )
-
 
 def load_tests(loader, tests, _pattern):
     releases = sorted(path.parent.name for path in RELEASES.glob("*/stored.tar.xz"))
     assert releases, "no fixtures were found"
     for name in releases:
-        base = Release if name == "905223a6" else ReleaseWithStorefront
+        base = {"905223a6": Release, "317085cd": ReleaseWithStorefront}.get(name, ReleaseWithSelfServe)
         tests.addTests(loader.loadTestsFromTestCase(type(f"Release_{name}", (base, unittest.TestCase), {"name": name})))
     return tests

@@ -2,9 +2,9 @@
 
     python3 tests/compatibility/rolling_upgrade.py --old RELEASED_BINARY --new target/release/reckoner
 
-The load comes from the old binary's command line. In every phase customers sign up and make changes, a month is closed
-and a bill is refunded, so replicas of both versions have to agree on bills. This is not part of CI, which has no
-released binary.
+The old binary is that of release 0.3.0 or later, and the load comes from its command line. In every phase customers
+sign up and make changes, a month is closed and a bill is refunded, so replicas of both versions have to agree on bills.
+Each node also answers the calls of request_fields.py. This is not part of CI, which has no released binary.
 """
 
 import argparse
@@ -12,20 +12,25 @@ import shutil
 import subprocess
 import tempfile
 import threading
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from decimal import Decimal
 from pathlib import Path
 
+import request_fields
 import scenario
-from harness import Failure, Installation, free_address, storage_format, wait_until
+from harness import Failure, Installation, expect, free_address, storage_format, wait_until
 
 RECORDS_PER_FILE = 200
 
+# The machine version and the storage format of release 0.3.0.
+OLDEST_ROLLING_VERSION = 3
 
-def expect(what: str, found: object, expected: object) -> None:
-    if found != expected:
-        raise Failure(f"{what}: found {found}, expected {expected}")
-    print(f"  ok  {what}: {found}", flush=True)
+
+def versions(installation: Installation) -> set[float]:
+    """The machine versions and the storage format of the node that an installation calls."""
+    return {*installation.metric("reckoner_machine_version"), *installation.metric("reckoner_storage_format")}
 
 
 class Cluster:
@@ -33,9 +38,21 @@ class Cluster:
         self.old, self.new = old, new
         self.addresses = [free_address() for _ in range(3)]
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
-        self.month = 0
+        self.month, self.sign_ups, self.released, self.token = 0, 0, 0, ""
         for installation in (old, new):
             installation.environment["RECKONER_ENDPOINT"] = ",".join(self.addresses)
+
+    def found(self) -> None:
+        for at in range(3):
+            self.start(at, self.old.binary)
+        init = f"cluster init --shards 4 --endpoint {self.addresses[0]}"
+        wait_until("the cluster is founded", lambda: self.old.attempt(init).returncode == 0)
+        self.wait()
+        self.old.run("apply -f documents.yaml")
+        self.old.run("accounts import customers.csv --catalogue simple --contracts contracts.yaml --close manual")
+        self.token = self.old.json("token create admin --role reader,billing")["text"]
+        # Every release so far has the same number for its machine version and its storage format.
+        self.released = storage_format(self.old.folder / "data-0")
 
     def start(self, at: int, binary: Path) -> None:
         if at in self.nodes:
@@ -47,9 +64,11 @@ class Cluster:
         wait_until("the cluster is healthy", lambda: self.old.attempt("cluster status --wait 3").returncode == 0)
 
     def versions(self, at: int) -> set[float]:
-        """The machine versions and the storage format of an upgraded node."""
         self.new.address = self.addresses[at]
-        return {*self.new.metric("reckoner_machine_version"), *self.new.metric("reckoner_storage_format")}
+        return versions(self.new)
+
+    def await_switch(self) -> None:
+        wait_until("all nodes have switched", lambda: all(min(self.versions(at)) > self.released for at in range(3)))
 
     def change_customers(self, cycle: str) -> None:
         """Adds a customer who tops up, and gives a subscriber a credit and one more seat."""
@@ -66,21 +85,46 @@ class Cluster:
             bills = self.old.json(f"bills list --customer {customer} --cycle {cycle}")["bills"]
             expect(f"{customer} pays for {cycle}", sum(Decimal(bill["payable"]) for bill in bills), amount)
 
-    def bill_next_month(self) -> None:
+    def call_each_node(self) -> None:
+        """Signs customers up until each node leads the shard of one, and makes the further calls for that customer."""
+        self.old.run("cluster leaders balance --apply --watch")
+        status = self.old.json("cluster status")
+        addresses = {node["id"]: node["address"] for node in status["nodes"]}
+        leaders = {shard["id"]: addresses[shard["leader_node"]] for shard in status["shards"]}
+        expect("the nodes that lead shards", len(set(leaders.values())), 3)
+        remaining = set(self.addresses)
+        while remaining:
+            self.sign_ups += 1
+            calls = request_fields.Calls(self.old, self.token, f"caller-{self.sign_ups}", min(remaining))
+            calls.endpoint = leaders[calls.sign_up()]
+            if calls.endpoint in remaining:
+                remaining.remove(calls.endpoint)
+                calls.make_the_others()
+
+    def run_phase(self) -> None:
         self.month += 1
         cycle = f"2025-{self.month:02}"
+        self.change_customers(cycle)
+        self.bill(cycle)
+        self.check_changed_customers(cycle)
+        self.old.run(f"bills refund --customer included --bill included-0001 --amount 1 --reason phase-{self.month}")
+        self.call_each_node()
+        self.old.run("cluster shards check --watch")
+
+    def bill(self, cycle: str) -> None:
         (self.old.folder / "month.csv").write_text(
             f"{scenario.HEADER}{cycle},plain-1,net,bytes,eu,300,{cycle}-20T00:00:00Z\n"
         )
         self.old.run("usage push -f month.csv")
-        self.change_customers(cycle)
         self.old.run(f"cycles close --all --cycle {cycle}")
-        self.check_changed_customers(cycle)
         [bill] = self.old.json(f"bills list --customer plain-1 --cycle {cycle}")["bills"]
         # (30 + 100 x 0.09 + 200 x 0.05) x 1.2
         expect(f"the bill of {cycle}", bill["payable"], "58.80")
-        self.old.run(f"bills refund --customer included --bill included-0001 --amount 1 --reason phase-{self.month}")
-        self.old.run("cluster shards check --watch")
+
+    def verify_bills(self, customer: str) -> None:
+        for cycle in sorted({bill["cycle"] for bill in self.new.json(f"bills list --customer {customer}")["bills"]}):
+            self.new.run(f"bills export --customer {customer} --cycle {cycle} --out bills.json")
+            expect(f"{customer} {cycle} verifies", self.new.json("bills verify bills.json")["equal"], True)
 
 
 def push_until(installation: Installation, end: threading.Event) -> int:
@@ -96,8 +140,6 @@ def push_until(installation: Installation, end: threading.Event) -> int:
 
 def upgrade(cluster: Cluster) -> None:
     old, new = cluster.old.binary, cluster.new.binary
-    # Every release so far has the same number for its machine version and its storage format.
-    released = storage_format(cluster.old.folder / "data-0")
     for title, at, binary, upgraded in [
         ("upgrade node 1", 0, new, 0),
         ("upgrade node 2", 1, new, 1),
@@ -107,14 +149,14 @@ def upgrade(cluster: Cluster) -> None:
         print(title, flush=True)
         cluster.start(at, binary)
         cluster.wait()
-        cluster.bill_next_month()
-        expect("machine version and format", cluster.versions(upgraded), {released})
+        cluster.run_phase()
+        expect("machine version and format", cluster.versions(upgraded), {cluster.released})
 
     print("upgrade node 3", flush=True)
     cluster.start(2, new)
     cluster.wait()
-    wait_until("all nodes have switched", lambda: all(min(cluster.versions(at)) > released for at in range(3)))
-    cluster.bill_next_month()
+    cluster.await_switch()
+    cluster.run_phase()
 
 
 def check_result(cluster: Cluster, sent: int) -> None:
@@ -125,9 +167,7 @@ def check_result(cluster: Cluster, sent: int) -> None:
     refund = new.json("bills refund --customer included --bill included-0001 --amount 365 --reason rest")
     expect("the rest of an old bill", refund["bills"][0]["payable"], f"-{31 - (cluster.month - 1)}.00")
     for customer in ["plain-1", "included", "subscriber"]:
-        for cycle in sorted({bill["cycle"] for bill in new.json(f"bills list --customer {customer}")["bills"]}):
-            new.run(f"bills export --customer {customer} --cycle {cycle} --out bills.json")
-            expect(f"{customer} {cycle} verifies", new.json("bills verify bills.json")["equal"], True)
+        cluster.verify_bills(customer)
 
     cluster.start(0, cluster.old.binary)
     expect("the old binary now exits", cluster.nodes[0].wait(60), 1)
@@ -135,35 +175,40 @@ def check_result(cluster: Cluster, sent: int) -> None:
     expect("and names the format", message in (new.folder / "node-0.log").read_text(), True)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--old", type=Path, required=True, help="the binary of the last release")
+@contextmanager
+def old_cluster(description: str | None) -> Iterator[Cluster]:
+    """Reads the binaries from the command line, and founds a cluster of three old nodes with a few customers."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--old", type=Path, required=True, help="the binary of a release")
     parser.add_argument("--new", type=Path, required=True, help="the binary to upgrade to")
     arguments = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as folder,
         Installation(arguments.old, Path(folder)) as old,
         Installation(arguments.new, Path(folder)) as new,
-        ThreadPoolExecutor() as pool,
     ):
         shutil.copytree(Path(__file__).parent / "inputs", folder, dirs_exist_ok=True)
         (old.folder / "secret").touch(0o600)
         (old.folder / "secret").write_text(old.run("secret"))
         old.environment["RECKONER_SECRET_FILE"] = new.environment["RECKONER_SECRET_FILE"] = "secret"
+        sandbox = free_address()
+        old.spawn(f"sandbox --listen {sandbox}", "sandbox.log")
+        old.environment["RECKONER_NODE_PAYMENT_PROVIDER"] = f"http://{sandbox}"
         cluster = Cluster(old, new)
-        for at in range(3):
-            cluster.start(at, old.binary)
-        init = f"cluster init --shards 4 --endpoint {cluster.addresses[0]}"
-        wait_until("the cluster is founded", lambda: old.attempt(init).returncode == 0)
-        cluster.wait()
-        old.run("apply -f documents.yaml")
-        old.run("accounts import customers.csv --catalogue simple --contracts contracts.yaml --close manual")
+        cluster.found()
+        yield cluster
 
+
+def main() -> None:
+    with old_cluster(__doc__) as cluster, ThreadPoolExecutor() as pool:
+        if cluster.released < OLDEST_ROLLING_VERSION:
+            raise Failure("a rolling upgrade starts from release 0.3.0; use stopped_upgrade.py for an older one")
+        cluster.old.run("archive set archive")
         end = threading.Event()
-        load = pool.submit(push_until, old, end)
+        load = pool.submit(push_until, cluster.old, end)
         try:
             print("three old nodes", flush=True)
-            cluster.bill_next_month()
+            cluster.run_phase()
             upgrade(cluster)
         finally:
             end.set()

@@ -225,7 +225,7 @@ async fn demo(town: Option<u32>, listen: Option<SocketAddr>) -> ExitCode {
 
 async fn stay(customers: u32, listen: Option<SocketAddr>) -> anyhow::Result<()> {
     let mut signals = Signals::new()?;
-    reckoner_node::demo::stay_at(listen, customers, signals.next()).await
+    reckoner_node::demo::stay(listen, customers, signals.next()).await
 }
 
 async fn serve(flags: Serve, globals: &Globals) -> ExitCode {

@@ -13,7 +13,7 @@ fn the_data_of_every_release_opens_and_its_bills_verify() {
 }
 
 #[test]
-fn programs_of_release_db8d293_work_and_its_data_is_left_alone() {
+fn the_data_of_release_db8d293_is_recognised_and_left_alone() {
     run("test_db8d293");
 }
 

@@ -3,7 +3,7 @@
 import json
 import os
 import re
-import tarfile
+import shutil
 import tempfile
 import time
 import unittest
@@ -95,8 +95,7 @@ class Release:
 
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        with tarfile.open(RELEASES / self.name / "stored.tar.xz") as tar:
-            tar.extractall(self.folder, filter="data")
+        shutil.unpack_archive(RELEASES / self.name / "stored.tar.xz", self.folder)
         self.manifest = json.loads((self.folder / "manifest.json").read_text())
         self.tokens = self.manifest["tokens"]
         self.released_format = storage_format(self.folder / "data")
@@ -114,8 +113,7 @@ class Release:
 
     def test_exported_bills_verify(self):
         for archive in (RELEASES / self.name).glob("exported*.tar.xz"):
-            with tarfile.open(archive) as tar:
-                tar.extractall(self.folder / "exported", filter="data")
+            shutil.unpack_archive(archive, self.folder / "exported")
         files = list((self.folder / "exported").rglob("*.json"))
         self.assertGreater(len(files), 30)
         for file in files:

@@ -2,7 +2,6 @@
 //! [`crate::soak_log`]'s.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -166,7 +165,7 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
 
 /// Runs all tests with the whole of each random run, and returns whether they passed.
 fn whole_runs(root: &Path) -> anyhow::Result<bool> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut cargo = soak_properties::cargo();
     cargo.args(["test", "--workspace", "--no-fail-fast"]).current_dir(root).env("RECKONER_SEEDS", "all");
     Ok(cargo.status().context("cannot start cargo")?.success())
 }

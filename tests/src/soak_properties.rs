@@ -23,7 +23,7 @@ pub fn run(root: &Path, seeds: Range<u64>) -> anyhow::Result<SoakResult> {
 
     let (begin, mut soaked) = (Instant::now(), SoakResult::default());
     for seed in seeds {
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let mut cargo = cargo();
         cargo.args(["test", "--tests", "--no-fail-fast"]).args(&packages).args(["--", "--color=never"]).args(&names);
         cargo.current_dir(root).env("PROPTEST_RNG_SEED", seed.to_string()).stderr(Stdio::inherit());
         let output = cargo.output().context("cannot start cargo")?;
@@ -43,6 +43,11 @@ pub fn run(root: &Path, seeds: Range<u64>) -> anyhow::Result<SoakResult> {
     }
     soaked.elapsed = begin.elapsed();
     Ok(soaked)
+}
+
+/// The cargo that runs this program, or else the one on the path.
+pub(crate) fn cargo() -> Command {
+    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
 /// Returns the packages that have property tests, and the names of those tests.

@@ -12,5 +12,5 @@ mod stay;
 mod story;
 mod town;
 
-pub use stay::{stay, stay_at};
+pub use stay::stay;
 pub use story::run;

@@ -61,13 +61,8 @@ impl EarlierClock {
     }
 }
 
-/// Runs the town of so many customers until `end`.
-pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
-    stay_at(None, customers, end).await
-}
-
-/// The same with the console at `listen`; at a free port on loopback when absent.
-pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Future<Output = ()>) -> Result<()> {
+/// Runs the town of so many customers until `end`. The console is at `listen`, or at a free port on loopback.
+pub async fn stay(listen: Option<SocketAddr>, customers: u32, end: impl Future<Output = ()>) -> Result<()> {
     let (screen, today) = (Screen::new(), SystemClock.now());
     let first = (0..=CLOSED_MONTHS).fold(today.cycle(), |cycle, _| cycle.previous());
     let clock = Arc::new(EarlierClock(AtomicI64::new(today.0 - first.start().0)));

@@ -22,7 +22,7 @@ const THREADS_IN: &[&str] = &[
     "node/tests/binary.rs",
 ];
 
-/// Files that negotiate or check versions, and so compare two machine versions with each other.
+/// Files that negotiate, check or cache by versions, and so compare two machine versions with each other.
 const VERSION_COMPARISONS_IN: &[&str] = &[
     "client/files/src/bundle.rs",
     "node/server/src/apply/upgrade.rs",
@@ -32,6 +32,7 @@ const VERSION_COMPARISONS_IN: &[&str] = &[
     "node/server/src/replica/shard.rs",
     "shard/src/machine/apply.rs",
     "shard/src/machine/encoding/snapshot.rs",
+    "shard/src/machine/plain/v1.rs",
 ];
 
 /// Module files with more in them than `mod` lines, each with its reason.
@@ -430,7 +431,7 @@ fn version_comparisons(code: &str) -> Vec<&str> {
     let comparisons = words.windows(3).filter_map(|window| match *window {
         [left, "<" | "<=" | ">" | ">=" | "==" | "!=", right] if is_version(left) => Some(right),
         [left, "<" | "<=" | ">" | ">=" | "==" | "!=", right] if is_version(right) => Some(left),
-        ["match", subject, "{"] if is_version(subject) => Some(subject),
+        ["match", subject, "{"] if is_version(subject) && !subject.starts_with("Rules::of(") => Some(subject),
         [_, range, _] if range.contains(").contains(&") && is_version(range) => Some(range),
         _ => None,
     });

@@ -36,6 +36,21 @@ async fn every_call_has_a_handler() {
     }
     assert!(calls.len() > CALLS.len(), "the calls between nodes were not read");
 
+    // Clients of release 0.3.0 add a suffix to these paths.
+    for method in [
+        "Amendments/SetAutoTopUp",
+        "Amendments/TopUp",
+        "Bills/ChangeSubscription",
+        "Documents/ShowDocuments",
+        "Payments/Receive",
+        "Profiles/Create",
+        "Profiles/Import",
+        "Profiles/Update",
+        "Usage/PushRows",
+    ] {
+        calls.push((&administrator, format!("/reckoner.v1.{method}V2").leak()));
+    }
+
     // A call that is denied never reaches its handler, so it would prove nothing.
     for (stub, path) in calls {
         let code = code_of(stub, path).await;

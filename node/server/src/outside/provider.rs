@@ -264,7 +264,7 @@ pub trait Provider: Send + Sync {
         Box::pin(ready(BookPage::default()))
     }
 
-    /// Whether [`Provider::prepare`] gives payments ids, which only machine version 2 can store.
+    /// Whether [`Provider::prepare`] gives payments ids.
     fn has_own_ids(&self) -> bool {
         false
     }

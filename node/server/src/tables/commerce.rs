@@ -140,7 +140,7 @@ pub enum CommerceChange {
         after: u64,
         until: u64,
         problems: Vec<String>,
-        /// Replaces the unread objects. This and `mark` need machine version 3 on every node.
+        /// Replaces the unread objects.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         unread: Option<BTreeMap<String, String>>,
         /// Only the first one counts.

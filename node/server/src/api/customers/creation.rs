@@ -35,7 +35,7 @@ pub(super) async fn try_create(
     root: &AccountId,
     (text, job): (&[u8], &str),
 ) -> Result<bool, ApiError> {
-    // A caller that names a job can look it up under that name. Shards write audit records from machine version 3 on.
+    // A caller that names a job can look it up under that name.
     let needs_job = !(job.is_empty() || caller.has_generated_key) || caller.audit_record().is_none();
     if needs_job || !caller.if_match().is_empty() || text.len() > TEXT_BYTES_MAX {
         return Ok(false);

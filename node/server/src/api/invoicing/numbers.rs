@@ -109,7 +109,6 @@ async fn find(context: &Arc<Context>, wanted: String) -> Result<FindNumberReply,
 
 async fn resume(context: &Arc<Context>, request: ResumeNumberingRequest) -> Result<(), ApiError> {
     let (survey, declared) = (Survey::take(context).await?, declared_series(context).await?);
-    // This also keeps the command away from nodes of an older release, whose clusters have no such catalogue.
     if declared.is_empty() {
         return Err(ApiError::invalid("no catalogue has `issuer.numbering`; apply the catalogue first"));
     }

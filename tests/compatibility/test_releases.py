@@ -24,6 +24,9 @@ BINARY = Path(os.environ.get("RECKONER_BINARY", ROOT / "target/debug/reckoner"))
 VOLATILE = {"position", "positions", "request_id"}
 VOLATILE_IN_ESTIMATES = {"body", "body_hash"}
 
+# Releases 0.2.0 and 0.3.0 printed these keys a second time, under their names in release db8d293.
+REMOVED_COPIES = {"root": "customer", "hierarchies": "customers"}
+
 
 def without_untaxed(estimate):
     """An estimate less the lines that state a tax of nothing, which release 905223a6 did not print."""
@@ -62,6 +65,7 @@ def differences(recorded, found, path=""):
         if found.get("status") == "estimate" and "lines" in found and recorded == without_untaxed(recorded):
             found = without_untaxed(found)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
+        skipped |= {old for old, current in REMOVED_COPIES.items() if current in recorded}
         for key in recorded.keys() - skipped:
             yield from differences(recorded[key], found.get(key, "<missing>"), f"{path}.{key}")
     elif isinstance(recorded, list) and isinstance(found, list) and len(recorded) == len(found):

@@ -227,8 +227,11 @@ async fn data_from_before_the_last_release_is_served_only_after_every_node_is_up
         let rejection = rejection.context("the leader proposed an entry")?.to_string();
         ensure!(rejection.contains("is still being set up or upgraded"), "{rejection}");
     }
-    let findings = context.findings();
-    ensure!(!health::is_ready(&findings) && health::in_words(&findings).contains("start all nodes"), "{findings:?}");
+    while !health::in_words(&context.findings()).contains("start all nodes") {
+        ensure!(begin.elapsed() < PATIENCE, "{:?}", context.findings());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    ensure!(!health::is_ready(&context.findings()), "the node is ready");
     drop((context, leader));
 
     cluster.restart(3).await?;

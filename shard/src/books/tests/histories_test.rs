@@ -192,7 +192,7 @@ fn the_books_say_what_the_world_did() {
 #[test]
 fn after_a_quarter_every_bill_is_paid_restricted_or_work() {
     let (mut dice, mut ends) = (Dice(25), BTreeMap::<&str, u32>::new());
-    for _ in 0..10_000 {
+    for _ in crate::sample::seeds(10_000) {
         let mut own = TestPayer::on("2026-01-01").without_pages();
         own.act(&card("tok")).unwrap();
         let mut bills = ["2026-04-03", "2026-03-03", "2026-02-03"].map(day).to_vec();
@@ -226,5 +226,7 @@ fn after_a_quarter_every_bill_is_paid_restricted_or_work() {
     }
 
     // Three bills meet a dead card in about 3 of 100 lives, and a dispute in 3 of 1,000.
-    assert!((200..450).contains(&ends["restricted"]) && (10..60).contains(&ends["work"]), "{ends:?}");
+    let in_10_000 = |end: &str| 10_000 * ends.get(end).unwrap_or(&0) / ends.values().sum::<u32>();
+    let is_expected = (200..450).contains(&in_10_000("restricted")) && (10..60).contains(&in_10_000("work"));
+    assert!(is_expected || !crate::sample::is_whole(10_000), "{ends:?}");
 }

@@ -140,7 +140,7 @@ fn an_open_earlier_cycle_leaves_no_headroom() {
 #[test]
 fn headroom_changes_no_decision() {
     let (mut covered_rounds, mut denials) = (0, 0);
-    for seed in crate::sample::seeds(40) {
+    for seed in crate::sample::seeds(40).map(|seed| seed as u8) {
         let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
         let contract = |funds: u32| {
             let mechanism = ["credit", "prepayment"][usize::from(seed) % 2];

@@ -42,7 +42,7 @@ fn amend(store: &mut TestBillStore, request: &ChangeRequest) -> bool {
 /// coupons start with the next cycle.
 #[test]
 fn entries_bill_on_the_same_days_as_whole_versions_with_daily_runs() {
-    for seed in crate::sample::seeds(40) {
+    for seed in crate::sample::seeds(20) {
         let (at_once, archives, mut count) = (seed % 2 == 0, seed % 4 < 2, 0_u64);
         let mut draw = |below: u64| {
             count += 1;

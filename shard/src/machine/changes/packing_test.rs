@@ -6,7 +6,7 @@ use prost::Message as _;
 use serde_json::json;
 
 use super::grants_test::{credit, grant, top_up};
-use super::subscriptions_test::{change, start, with_plans};
+use super::subscriptions_test::{change, start, with_plans, with_plans_in};
 use crate::base::hash::hex;
 use crate::machine::customers::packing::READ_PERIODS;
 use crate::machine::customers::roots::Root;
@@ -14,10 +14,13 @@ use crate::machine::encoding::snapshot_root::row_to_wire;
 use crate::machine::encoding::{derived_hashes, wire_state};
 use crate::machine::state::State;
 use crate::machine::tests::test_bill_store::TestBillStore;
-use crate::machine::tests::test_shard::{account, cycle, time};
+use crate::machine::tests::test_shard::{TestShard, account, cycle, time};
 
 fn after_a_month() -> TestBillStore {
-    let mut store = with_plans();
+    after_a_month_in(with_plans())
+}
+
+fn after_a_month_in(mut store: TestBillStore) -> TestBillStore {
     store.shard.stamp = time("2024-09-25");
     change(&mut store, "2024-09-01", start("team")).unwrap();
     grant(&mut store, &credit("welcome", "5")).unwrap();
@@ -133,9 +136,11 @@ fn only_hashes_that_can_be_computed_are_omitted() {
     }
 }
 
-/// A change of these bytes needs a new machine version.
+/// Replicas compare these bytes, so they never change for a released machine version.
 #[test]
 fn the_packed_bytes_are_pinned() {
-    let bytes = packed_bytes(&mut after_a_month().shard.state).unwrap();
+    let mut shard = TestShard::under(3, 1 << 20);
+    shard.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
+    let bytes = packed_bytes(&mut after_a_month_in(with_plans_in(TestBillStore::of(shard))).shard.state).unwrap();
     assert_eq!((bytes.len(), &hex(blake3::hash(&bytes).as_bytes())[..16]), (716, "c7cafafb1e5cf052"));
 }

@@ -13,6 +13,10 @@ use crate::machine::tests::test_shard::{document, time};
 use crate::pricing::catalogue::Catalogue;
 
 pub(super) fn with_plans() -> TestBillStore {
+    with_plans_in(TestBillStore::new(None))
+}
+
+pub(super) fn with_plans_in(mut store: TestBillStore) -> TestBillStore {
     let plan = |(name, amount, period, anchor, trial_days)| {
         let fees = [json!({"id": "seat", "amount": amount, "period": period, "in": "advance", "per_seat": true})];
         json!({"kind": "Plan", "name": name, "catalogue": "c", "effective": "2024-09-01", "anchor": anchor,
@@ -24,7 +28,7 @@ pub(super) fn with_plans() -> TestBillStore {
         ("weekly", "7", "week", "start", 0),
         ("yearly", "365", "year", "start", 0),
     ];
-    let (mut store, mut catalogue) = (TestBillStore::new(None), document("2024-09", "0.01", &[]));
+    let mut catalogue = document("2024-09", "0.01", &[]);
     catalogue["plans"] = json!(plans.map(plan));
     store.shard.activate(Catalogue::compile(&serde_json::from_value(catalogue).unwrap()).unwrap(), 2).unwrap();
     store

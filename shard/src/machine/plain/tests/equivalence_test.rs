@@ -97,7 +97,7 @@ fn happen(node: &mut TestNode, name: &str, event: &Event, number: u64, is_closin
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(crate::sample::seeds(120).count() as u32))]
 
     /// Each month has events before its cut, and others between the fold of the plain customers and their bills. Half
     /// of the shards begin under machine version 1, and are upgraded before or during one of their closes.

@@ -28,8 +28,8 @@ pub const fn machine_from_wire(stored: u32) -> u32 {
     if stored == 0 { FIRST_MACHINE } else { stored }
 }
 
-/// How credit notes are limited, and how they limit later bills.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How credit notes are limited, and how they limit later bills, oldest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CreditRules {
     /// A credit note has one line with the bill's average tax (`billing/v1`).
     AverageTax,

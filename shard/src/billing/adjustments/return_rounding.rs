@@ -57,7 +57,7 @@ impl<'r> ReturnRounding<'r> {
         if let Some(exchange) = exchange {
             (rule.decimals, currency) = (exchange.decimals, exchange.to);
         }
-        (input.rules.has_open_items()).then_some(ReturnRounding { input, exchange, rule, currency })
+        input.rules.has_open_items().then_some(ReturnRounding { input, exchange, rule, currency })
     }
 
     /// Divides the `amount` of a tax line, which is not above zero, among the `credits` that it is due on.

@@ -61,7 +61,7 @@ pub(in crate::billing) fn limit_bill<'v>(
     let after = OpenItems::of(&new_bills, &elsewhere, Some(&before))?;
 
     let mut all_notes = [&notes[..], &voided_notes].concat();
-    all_notes.sort_by_key(|note| note.machine);
+    all_notes.sort_by_key(|note| note.rules().credits);
     let mut credits = Credits::of(&old_bills, &all_notes)?;
     old_bills.first().into_iter().for_each(|old| convert(&mut credits, old, bill));
     inherit(&mut credits, input, (&new_bills, &after))?;

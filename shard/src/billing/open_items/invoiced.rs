@@ -24,7 +24,7 @@ pub(in crate::billing) fn credited_amounts<'b>(
     }
     for ((_, payer), documents) in by_cycle_and_payer(documents) {
         let (mut notes, bills) = notes_and_bills(&documents);
-        notes.sort_by_key(|note| note.machine);
+        notes.sort_by_key(|note| note.rules().credits);
         let credits = Credits::of(&bills, &notes).unwrap_or_default();
         let (issued, mut gains) = (credits.issued(), ByCharge::new());
         let moves = credits.applied.minus(&issued);

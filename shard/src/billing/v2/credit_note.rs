@@ -34,8 +34,7 @@ pub(in crate::billing) fn refund_under(
     let chosen = chosen_charges(billed, asked).ok()?;
     let wanted = if chosen.is_none() { amount } else { Money::ZERO };
     let open = || open_amounts::of_bill((billed, asked.number), others, [&before_set_off, posted], wanted);
-    let allocation =
-        (Rules::of(machine).has_credit_lines()).then(|| Allocation::new(billed, open()?, posted)).flatten();
+    let allocation = Rules::of(machine).has_credit_lines().then(|| Allocation::new(billed, open()?, posted)).flatten();
     let Some(allocation) = allocation else {
         let mut note = header(amount).filter(|_| chosen.is_none())?;
         append_unallocated(&mut note, asked.number, -amount);

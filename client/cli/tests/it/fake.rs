@@ -14,6 +14,7 @@ use reckoner_sdk::grpc::service::MessageLimits;
 use reckoner_sdk::proto::push_reply::Result as Pushed;
 use reckoner_sdk::proto::rpc::cluster::{self, Cluster};
 use reckoner_sdk::proto::rpc::documents::{self, Documents};
+use reckoner_sdk::proto::rpc::migration::{self, Migration};
 use reckoner_sdk::proto::rpc::usage::{self, Usage};
 use reckoner_sdk::proto::*;
 use reckoner_shard::base::hash::Hash;
@@ -135,7 +136,12 @@ impl Fake {
         }
         for (at, listener) in listeners.into_iter().enumerate() {
             let node = FakeNode { node: at as u64 + 1, world: world.clone() };
-            let services = [usage::service(node.clone()), documents::service(node.clone()), cluster::service(node)];
+            let services = [
+                usage::service(node.clone()),
+                migration::service(node.clone()),
+                documents::service(node.clone()),
+                cluster::service(node),
+            ];
             let routes = services.into_iter().fold(Routes::default(), |routes, own| own.add_to(routes, LIMITS));
             let server = tonic::transport::Server::builder().add_routes(routes);
             tasks.push(tokio::spawn(async move {
@@ -379,7 +385,24 @@ fn not_leader(redirect: Redirect) -> Status {
     Status::with_error_details(Code::Unavailable, "another node leads", details)
 }
 
+/// The cluster was not converted from an older one.
+impl Migration for FakeNode {
+    async fn show_producer(&self, _: Request<ShowProducerRequest>) -> Result<Response<ShowProducerReply>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+}
+
 impl Usage for FakeNode {
+    /// Every customer has the default calendar.
+    async fn calendars(&self, _: Request<CalendarsRequest>) -> Result<Response<CalendarsReply>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
+    /// There is no usage archive.
+    async fn settings(&self, _: Request<UsageSettingsRequest>) -> Result<Response<UsageSettingsReply>, Status> {
+        Ok(Response::new(Default::default()))
+    }
+
     async fn push(&self, request: Request<BoxStream<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let node = self.clone();
         let replies = request.into_inner().ready_chunks(2).flat_map(move |mut requests| {

@@ -9,7 +9,7 @@ import time
 import unittest
 from pathlib import Path
 
-from harness import Installation, free_address, wait_until
+from harness import Installation, free_address, storage_format, wait_until
 
 KINDS = ("payments", "mail", "webhooks", "numbering", "producer")
 CATALOGUE = """\
@@ -131,7 +131,8 @@ class AlertsTest(unittest.TestCase):
         self.node.stop(node, signal.SIGTERM)
         lines = (self.node.folder / "node.log").read_text().splitlines()
         events = [json.loads(line) for line in lines if not line.startswith(("listening on", "ready on"))]
-        self.assertIn(("INFO", 3), [(event["level"], event.get("format")) for event in events])
+        switch = ("INFO", storage_format(self.node.folder / "data"))
+        self.assertIn(switch, [(event["level"], event.get("format")) for event in events])
 
         self.node.environment["RECKONER_LOG"] = "off"
         failure = self.node.attempt("serve --config missing.toml")

@@ -340,8 +340,7 @@ pub fn gather(
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold, cause, voided })
 }
 
-/// What of a bill is paid back, put beside it; no body where nothing is left of the bill. The inner error is
-/// final.
+/// The credit note of the running refund, or `None` if nothing is left to credit. A retry cannot cure the inner error.
 pub fn refunded(
     resources: &Resources,
     view: &View,

@@ -20,9 +20,9 @@ class CustomerTest(unittest.TestCase):
         self.acme.top_up(5, id=17)
         self.acme.grant_credit(5, id=UUID(int=1))
         self.acme.grant_coupon(id="launch", percent=5)
-        self.acme.top_up(5, id=None)
+        self.assertRaises(TypeError, self.acme.top_up, 5, id=None)
         ids = [call.kwargs["id"] for call in self.api.method_calls]
-        self.assertEqual(ids, ["17", "00000000-0000-0000-0000-000000000001", "launch", None])
+        self.assertEqual(ids, ["17", "00000000-0000-0000-0000-000000000001", "launch"])
 
     def test_an_address_is_a_text_or_its_lines_in_order(self):
         for address in ("1 Main Street\nSpringfield", ("1 Main Street", "Springfield")):

@@ -1,7 +1,5 @@
 // The client. It sends usage in the background, and all other calls return promises.
 
-import { randomUUID } from "node:crypto";
-
 import { Api, type Event, type Hierarchy, type PlanSummary } from "./api.js";
 import { authorize, workUnder, type AuthorizeOptions, type Authorization } from "./authorization.js";
 import { Customer } from "./customer.js";
@@ -268,6 +266,11 @@ export class Reckoner {
       for (const value of [values].flat()) parameters.append(name, spell(value));
     }
     const headers: Record<string, string> = accept ? { accept } : {};
+    // A credit note's reference defaults to its reason, but the node would prefer the random idempotency key.
+    if (verb === "POST" && /\/bills\/.+\/refunds$/.test(path)) {
+      const refund = body as { reference?: string; reason?: string };
+      body = { ...refund, reference: refund.reference || refund.reason };
+    }
     let text: string | undefined;
     if (typeof body === "string") {
       text = body;
@@ -276,8 +279,6 @@ export class Reckoner {
       text = [body].flat().map(toJson).join("\n");
       headers["content-type"] = mediaType;
     }
-    // A retried layout change would be carried out twice, unless the request has an id.
-    if (path === "/v1/cluster/layout" && !(body as { id?: string }).id) headers["idempotency-key"] = randomUUID();
 
     const request = { verb, path: parameters.size ? `${path}?${parameters}` : path, headers, body: text };
     return (await this.#settings.transport.call(request, this.#patienceMs)) as Reply;

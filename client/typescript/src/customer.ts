@@ -140,16 +140,16 @@ export class Customer {
   }
 
   /** Grants a credit, once for each `id`. It pays for charges until it is used up, or expires after `months`. */
-  grantCredit(
+  async grantCredit(
     amount: Quantity,
     options: Options<"amendmentsGrantCredit", "amount"> & { id: string },
   ): Promise<GrantReply> {
-    return this.#api.amendmentsGrantCredit(this.id, { ...options, amount });
+    return this.#api.amendmentsGrantCredit(this.id, { ...withId(options), amount });
   }
 
   /** Takes `percent` or `amount` off this cycle, off several `months` or `forever`, once for each `id`. */
-  grantCoupon(options: Options<"amendmentsGrantCoupon"> & { id: string }): Promise<GrantReply> {
-    return this.#api.amendmentsGrantCoupon(this.id, options);
+  async grantCoupon(options: Options<"amendmentsGrantCoupon"> & { id: string }): Promise<GrantReply> {
+    return this.#api.amendmentsGrantCoupon(this.id, withId(options));
   }
 
   /** Ends a credit or a coupon. `until` is the first cycle without it, and defaults to the next one. */
@@ -158,8 +158,8 @@ export class Customer {
   }
 
   /** Adds to the customer's prepayment or sells it a first one, once for each `id`. */
-  topUp(amount: Quantity, options: Options<"amendmentsTopUp", "amount"> & { id: string }): Promise<GrantReply> {
-    return this.#api.amendmentsTopUp(this.id, { ...options, amount });
+  async topUp(amount: Quantity, options: Options<"amendmentsTopUp", "amount"> & { id: string }): Promise<GrantReply> {
+    return this.#api.amendmentsTopUp(this.id, { ...withId(options), amount });
   }
 
   /** Buys `amount` whenever the prepaid balance is `below` a threshold, at most `limit` times in a cycle. */
@@ -286,4 +286,10 @@ export class Customer {
   ): Promise<SubscriptionReply> {
     return this.#api.billsChangeSubscription(this.id, id, { from: on, ...fields, action });
   }
+}
+
+/** The node would replace a missing id with the random idempotency key. */
+function withId<Grant extends { id: string }>(grant: Grant): Grant {
+  if ((grant?.id ?? "") !== "") return grant;
+  throw new TypeError("a grant needs an `id`, such as an order number, so that a repeated call grants nothing");
 }

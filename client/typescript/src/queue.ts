@@ -6,7 +6,7 @@ import { BufferFull, isRetried, messageOf } from "./errors.js";
 import type { Log } from "./log.js";
 import type { Entry, OnRefused, Refusal, UsageEvent } from "./record.js";
 import type { Spool, SpoolFile } from "./spool.js";
-import { pauseMs, type Transport } from "./transport.js";
+import { pauseMs, withKey, type Transport } from "./transport.js";
 import { fromJson } from "./values.js";
 
 /** A batch is sent when it reaches any of these limits. */
@@ -178,7 +178,7 @@ export class Queue {
     const request = {
       verb: "POST",
       path: "/v1/events?verdicts=problems",
-      headers: { "content-type": "application/cloudevents-batch+json" },
+      headers: withKey({ "content-type": "application/cloudevents-batch+json" }),
       body: `[${batch.entries.map((entry) => entry.line).join(",")}]`,
       timeoutMs: SEND_TIMEOUT_MS,
       background: this.#stop.signal,

@@ -1,6 +1,6 @@
 // Sends a request: chooses the node, verifies its certificate, and retries.
 
-import { createHash, X509Certificate } from "node:crypto";
+import { createHash, randomUUID, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
@@ -66,6 +66,11 @@ export function pauseMs(tries: number, retryAfter?: string): number {
   return Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** tries);
 }
 
+/** Adds the idempotency key that all tries of one POST share. An id or reference in the request takes precedence. */
+export function withKey(headers: Record<string, string>): Record<string, string> {
+  return { "idempotency-key": randomUUID(), ...headers };
+}
+
 export class Transport {
   readonly #urls: URL[];
   readonly #token: string;
@@ -103,9 +108,10 @@ export class Transport {
   /** Retries for up to `patienceMs`, and returns the response's JSON or file. A deadline also ends a running try. */
   async call(request: HttpRequest, patienceMs: number, isDeadline = false): Promise<unknown> {
     const deadline = performance.now() + patienceMs;
+    const headers = request.verb === "POST" ? withKey(request.headers) : request.headers;
     for (let tries = 0; ; tries++) {
       const timeoutMs = isDeadline ? Math.max(Math.ceil(deadline - performance.now()), PAUSE_MIN_MS) : request.timeoutMs;
-      const { status, json, file, retryAfter } = await this.once({ ...request, timeoutMs });
+      const { status, json, file, retryAfter } = await this.once({ ...request, headers, timeoutMs });
       // A 422 without a reason has a result for each row.
       if (status < 300 || (status === 422 && !("reason" in json))) return file ?? json;
       const pause = pauseMs(tries, retryAfter);

@@ -181,6 +181,33 @@ test("a call is retried with one idempotency key, within its patience, unless it
   assert.equal(node.requests.length, 4);
 });
 
+test("each POST has its own idempotency key, which replaces no id or reference", LIMIT, async (t) => {
+  const allowed = { status: 200, json: { ...accepted().json, allowed: true } };
+  const node = await fakeNode(t, allowed);
+  const { reckoner } = clientOf(t, node.url);
+  const calls = [
+    () => reckoner.api.accessCreateToken({ name: "web" }),
+    () => reckoner.authorize({ account: "a", feature: "f" }),
+    () => reckoner.record("m", "a", 1) && reckoner.flush(),
+    () => reckoner.api.billsRefund("a", "a-1", { amount: 1, reason: "outage" }),
+    () => reckoner.api.billsRefund("a", "a-1", { amount: 1, reason: "outage", reference: "mine" }),
+  ];
+  for (const call of calls) {
+    node.replies.unshift(failed(502));
+    await call();
+  }
+  await assert.rejects(reckoner.customer("a").topUp(5, {}), /needs an `id`/);
+  const keys = node.requests.map((request) => request.headers["idempotency-key"]);
+  assert.deepEqual(
+    keys,
+    [...new Set(keys)].flatMap((key) => [key, key]),
+  );
+  assert.deepEqual(
+    node.events().flatMap((body) => body.reference ?? []),
+    ["outage", "outage", "mine", "mine"],
+  );
+});
+
 test("bills follows every page, and signup reports a job that is still running", LIMIT, async (t) => {
   const replies = [
     { bills: [{ number: "2" }], next_page_token: "more" },

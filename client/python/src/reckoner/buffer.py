@@ -12,7 +12,7 @@ import uuid
 from pathlib import Path
 
 from .errors import BufferFull, Refusal, is_retried
-from .transport import pause
+from .transport import pause, with_key
 
 log = logging.getLogger("reckoner")
 
@@ -168,7 +168,8 @@ class Buffer:
 
     def _send(self, batch: Batch) -> bool:
         """Goes on until there are verdicts: records are not wrong because a token or an address is."""
-        body, headers = b"[" + b",".join(batch.lines) + b"]", {"content-type": "application/cloudevents-batch+json"}
+        body = b"[" + b",".join(batch.lines) + b"]"
+        headers = with_key({"content-type": "application/cloudevents-batch+json"})
         for tries in range(2**62):
             try:
                 if batch.file and tries == 0:

@@ -310,6 +310,9 @@ class Reckoner:
         target = template.format(**{name: quote(spell(value), safe="") for name, value in path.items()})
         query = {name: spell(own) if isinstance(own, bool) else own for name, own in encode(query).items()}
         target += "?" * bool(query) + urlencode(query, doseq=True)
+        # A credit note's reference defaults to its reason, but the node would prefer the random idempotency key.
+        if template.endswith("/refunds"):
+            body = {**body, "reference": body["reference"] or body["reason"]}
         if isinstance(body, str):
             kind = kind.replace("application/json", "application/yaml")
         elif body is not None:
@@ -317,9 +320,6 @@ class Reckoner:
         headers = {} if body is None else {"content-type": kind}
         if accept:
             headers["accept"] = accept
-        # A layout that is asked for twice would be carried out twice, unless the request has a name.
-        if template.endswith("/layout") and '"id"' not in body:
-            headers["idempotency-key"] = uuid.uuid4().hex
         return self._transport.call(verb, target, body and body.encode(), headers, self._patience)
 
 

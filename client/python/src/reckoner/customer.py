@@ -46,7 +46,9 @@ def day_of(day: Day | None) -> str | None:
 
 
 def id_of(id: GrantId) -> str:
-    """The node rejects any other type. As text, `None` would make all such grants repeats of the first."""
+    """The node rejects any other type. It would replace a missing id with the random idempotency key."""
+    if id is None or id == "":
+        raise TypeError("a grant needs an `id`, such as an order number, so that a repeated call grants nothing")
     return str(id) if isinstance(id, (int, UUID)) and not isinstance(id, bool) else cast(str, id)
 
 

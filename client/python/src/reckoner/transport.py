@@ -7,6 +7,7 @@ import os
 import random
 import ssl
 import time
+import uuid
 from urllib.parse import urlsplit
 
 import urllib3
@@ -55,6 +56,11 @@ def pause(tries: int, retry_after: str | None) -> float:
     return random.uniform(0, min(WAIT_MAX, WAIT_MIN * 2 ** min(tries, 20)))
 
 
+def with_key(headers: dict[str, str]) -> dict[str, str]:
+    """Adds the idempotency key that all tries of one POST share. An id or reference in the request takes precedence."""
+    return {"idempotency-key": uuid.uuid4().hex, **headers}
+
+
 class Transport:
     """The way to a cluster. It may be shared by threads, and makes its connections anew after a fork."""
 
@@ -93,6 +99,7 @@ class Transport:
     ) -> dict | bytes:
         """The answer, tried again for so many seconds. With `is_deadline`, a try that is under way also ends then."""
         deadline = time.monotonic() + patience
+        headers = with_key(headers) if verb == "POST" else headers
         for tries in range(2**62):
             timeout = max(deadline - time.monotonic(), WAIT_MIN) if is_deadline else 60
             status, data, retry_after = self.once(verb, path, body, headers, timeout)

@@ -2,7 +2,6 @@
 
 import asyncio
 import difflib
-import atexit
 import json
 import os
 import threading
@@ -14,17 +13,15 @@ from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
+from . import shutdown
 from ._api import Api, Event, Hierarchy, PlanSummary
 from .authorization import Authorization, Connection, PendingAuthorization, authorize
-from .buffer import Buffer, log, warn_rarely
+from .buffer import Buffer, warn_rarely
 from .customer import Customer, Day, Number, day_of, decimal_of, lines_of, profile_of
 from .customer import Estimate as Estimate
 from .errors import Refusal, Unavailable
 from .transport import Transport
 from .values import encode, instant, property_value, quantity_of, spell
-
-# Seconds that the buffer gets when its process ends.
-EXIT_PATIENCE = 10
 
 # Bytes of one event; a larger one could hold its whole batch up.
 EVENT_BYTES_MAX = 64 << 10
@@ -68,8 +65,10 @@ class Reckoner:
         self._producer, self._patience = producer, patience
         self._has_test_clock = test_clock or os.environ.get("RECKONER_TEST_CLOCK", "").lower() in ("1", "true")
         self._settings = (on_refused, Path(spool).absolute() if spool else None, buffer, when_full == "wait")
-        self._lock, self._buffer = threading.Lock(), None
+        # A signal handler that records can interrupt the thread that has the lock.
+        self._lock, self._buffer = threading.RLock(), None
         self.api = Api(self._call)
+        shutdown.watch_signals()
         if spool:
             Path(spool).mkdir(parents=True, exist_ok=True, mode=0o700)
 
@@ -158,12 +157,10 @@ class Reckoner:
         if missing := buffer.flush(timeout):
             raise Unavailable(503, "UNAVAILABLE", f"{missing} records are not yet acknowledged: {buffer.failure}")
 
-    def close(self, timeout: float = EXIT_PATIENCE):
+    def close(self, timeout: float = shutdown.EXIT_PATIENCE):
         """Flush for up to `timeout` seconds, then stop the background thread."""
         if buffer := self._buffer:
-            if missing := buffer.flush(timeout):
-                fate = "remain in the spool" if self._settings[1] else "are lost"
-                log.error("%d unacknowledged records %s: %s", missing, fate, buffer.failure)
+            buffer.drain(timeout)
             buffer.close()
             self._buffer = None
             _running.discard(self)
@@ -390,9 +387,8 @@ def _after_fork():
     for client in _running:
         if client._buffer:
             client._buffer.disown()
-        client._lock, client._buffer = threading.Lock(), None
+        client._lock, client._buffer = threading.RLock(), None
     _running.clear()
 
 
 os.register_at_fork(after_in_child=_after_fork)
-atexit.register(lambda: [client.close() for client in list(_running)])

@@ -1,5 +1,7 @@
 // The client. It sends usage in the background, and all other calls return promises.
 
+import { readFileSync } from "node:fs";
+
 import { Api, type Event, type Hierarchy, type PlanSummary } from "./api.js";
 import { authorize, workUnder, type AuthorizeOptions, type Authorization } from "./authorization.js";
 import { Customer } from "./customer.js";
@@ -7,12 +9,10 @@ import { Unavailable } from "./errors.js";
 import { Log, type Logger } from "./log.js";
 import { Queue, type QueueSettings } from "./queue.js";
 import { entryOf, entryOfUsage, type OnRefused, type RecordArguments, type RecordOptions, type Usage } from "./record.js";
+import { EXIT_PATIENCE_MS } from "./shutdown.js";
 import { Spool } from "./spool.js";
 import { Transport } from "./transport.js";
 import { entriesOf, spell, toJson, type ApiRequest } from "./values.js";
-
-/** How long the buffer may take to drain when the client is closed or its process ends. */
-const EXIT_PATIENCE_MS = 10_000;
 
 const DAY_MS = 86_400_000;
 
@@ -82,7 +82,7 @@ export class Reckoner {
     this.#patienceMs = patienceMs ?? 30_000;
     this.#clockOffsetMs = testClock || /^(1|true)$/i.test(env.RECKONER_TEST_CLOCK ?? "") ? 0 : undefined;
     this.#settings = {
-      transport: new Transport(urls, bearer.trim(), env.RECKONER_CA),
+      transport: new Transport(urls, bearer.trim(), env.RECKONER_CA && readFileSync(env.RECKONER_CA, "utf8")),
       log: new Log(this.#logger),
       recordsMax: buffer,
       spool: spool ? new Spool(spool) : undefined,
@@ -137,16 +137,7 @@ export class Reckoner {
 
   /** Flushes for up to `timeoutMs`, then stops sending and logs how many records are left. */
   async close({ timeoutMs = EXIT_PATIENCE_MS }: { timeoutMs?: number } = {}): Promise<void> {
-    const queue = this.#queue;
-    if (!queue) return;
-    const deadline = performance.now() + timeoutMs;
-    // Callbacks and waiting callers can add records during a flush.
-    while (queue.length && this.#queue === queue && performance.now() < deadline) {
-      await queue.flush(deadline - performance.now());
-    }
-    if (this.#queue === queue) this.#queue = undefined;
-    running.delete(queue);
-    queue.stop();
+    await this.#queue?.close(timeoutMs);
   }
 
   /** The time that usage gets by default. With a test clock, this asks the node. */
@@ -245,11 +236,7 @@ export class Reckoner {
   }
 
   #ownQueue(): Queue {
-    if (!this.#queue) {
-      this.#queue = new Queue(this.#settings);
-      running.set(this.#queue, this);
-      watchExit();
-    }
+    if (!this.#queue || this.#queue.isStopped) this.#queue = new Queue(this.#settings);
     return this.#queue;
   }
 
@@ -283,16 +270,4 @@ export class Reckoner {
     const request = { verb, path: parameters.size ? `${path}?${parameters}` : path, headers, body: text };
     return (await this.#settings.transport.call(request, this.#patienceMs)) as Reply;
   }
-}
-
-/** The queues of this process that have not been stopped, with their clients. */
-const running = new Map<Queue, Reckoner>();
-let isExitWatched = false;
-
-function watchExit(): void {
-  if (isExitWatched) return;
-  isExitWatched = true;
-  process.on("beforeExit", () => running.forEach((client) => void client.close()));
-  // Nothing can be sent after `process.exit` or an uncaught exception, but the loss is logged.
-  process.on("exit", () => running.forEach((_, queue) => queue.stop()));
 }

@@ -2,9 +2,13 @@
 //
 // Background timers and requests never keep the process alive. Only a caller who waits does.
 
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { BufferFull, isRetried, messageOf } from "./errors.js";
+import { handOver } from "./handover.js";
 import type { Log } from "./log.js";
 import type { Entry, OnRefused, Refusal, UsageEvent } from "./record.js";
+import { running, sendIfExiting, watchSignals } from "./shutdown.js";
 import type { Spool, SpoolFile } from "./spool.js";
 import { pauseMs, withKey, type Transport } from "./transport.js";
 import { fromJson } from "./values.js";
@@ -22,6 +26,10 @@ const SPOOL_INTERVAL_MS = 10_000;
 /** The longest pause between two tries while a caller waits in `flush` or `close`. */
 const FLUSH_PAUSE_MS = 500;
 
+/** How long a record of an unknown account waits for its sign-up, and how often one batch of such records is resent. */
+const HOLD_MS = 15 * 60_000;
+const RESEND_INTERVAL_MS = 2_000;
+
 /** A longer delay makes `setTimeout` fire at once. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
@@ -30,6 +38,9 @@ interface Batch {
   bytes: number;
   begun: number;
   file?: SpoolFile;
+  /** Whether its records wait for a sign-up, and whether a caller of `flush` wants their verdicts now. */
+  isHeld?: boolean;
+  isFlushed?: boolean;
 }
 
 interface Verdict {
@@ -42,11 +53,13 @@ interface Verdict {
 
 export interface QueueSettings {
   transport: Transport;
-  log: Log;
+  log: Pick<Log, "write" | "warnRarely">;
   recordsMax: number;
   spool?: Spool;
   onRefused?: OnRefused;
 }
+
+const hasRoom = (batch: Batch): boolean => batch.entries.length < BATCH_RECORDS && batch.bytes < BATCH_BYTES;
 
 export class Queue {
   /** Why the latest try failed. */
@@ -54,6 +67,9 @@ export class Queue {
 
   readonly #settings: QueueSettings;
   readonly #batches: Batch[] = [];
+  /** The records of unknown accounts, outside the queue so that they delay no others. */
+  readonly #held: Batch[] = [];
+  readonly #resendTimer = setInterval(() => this.#resend(1), RESEND_INTERVAL_MS).unref();
   readonly #stop = new AbortController();
   readonly #spoolTimer: NodeJS.Timeout | undefined;
   /** The callers who wait for a verdict, and those who wait for room, in order. */
@@ -71,6 +87,8 @@ export class Queue {
     this.#settings = settings;
     this.#adopt();
     if (settings.spool) this.#spoolTimer = setInterval(() => this.#tendSpool(), SPOOL_INTERVAL_MS).unref();
+    running.add(this);
+    watchSignals();
     void this.#run();
   }
 
@@ -79,16 +97,29 @@ export class Queue {
     return this.#taken - this.#answered;
   }
 
+  /** The same, with the records that wait for a sign-up. */
+  get unsent(): number {
+    return this.length + this.#heldCount;
+  }
+
+  get #heldCount(): number {
+    return this.#held.reduce((count, batch) => count + batch.entries.length, 0);
+  }
+
+  get #unsentBatches(): Batch[] {
+    return [...this.#batches, ...this.#held];
+  }
+
   get #isFull(): boolean {
     return this.length >= this.#settings.recordsMax;
   }
 
-  get #isStopped(): boolean {
+  get isStopped(): boolean {
     return this.#stop.signal.aborted;
   }
 
   add(entry: Entry): void {
-    if (this.#isFull || this.#isStopped) {
+    if (this.#isFull || this.isStopped) {
       throw new BufferFull(`the buffer is full with ${this.length} unacknowledged records: ${this.failure}`);
     }
     const file = this.#open?.file ?? this.#settings.spool?.newFile();
@@ -99,8 +130,9 @@ export class Queue {
     this.#taken += 1;
 
     if (!this.#open) this.#batches.push(batch);
-    this.#open = batch.entries.length < BATCH_RECORDS && batch.bytes < BATCH_BYTES ? batch : undefined;
+    this.#open = hasRoom(batch) ? batch : undefined;
     if (batch.entries.length === 1 || !this.#open || this.#isFull) this.#wakeSender?.();
+    sendIfExiting();
   }
 
   async addOrWait(entry: Entry): Promise<void> {
@@ -119,15 +151,58 @@ export class Queue {
 
   /** Waits for the verdicts of the records so far, and returns how many are still missing. */
   async flush(timeoutMs: number): Promise<number> {
+    const deadline = performance.now() + timeoutMs;
+    const missing = await this.#awaitVerdicts(timeoutMs);
+    if (missing) return missing;
+    this.#resend(Infinity);
+    const resent = this.#batches.filter((batch) => batch.isHeld);
+    resent.forEach((batch) => (batch.isFlushed = true));
+    return resent.length ? this.#awaitVerdicts(deadline - performance.now()) : 0;
+  }
+
+  /** Flushes until nothing is left, and stops. Callbacks and waiting callers can add records meanwhile. */
+  async close(timeoutMs: number, waitsForSignups = !this.#settings.spool): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
+    const left = () => (this.isStopped ? 0 : deadline - performance.now());
+    while (this.unsent && left() > 0) {
+      await this.flush(left());
+      if (this.length || !this.#held.length) continue;
+      if (!waitsForSignups) break;
+      await sleep(Math.max(0, Math.min(FLUSH_PAUSE_MS, left())));
+    }
+    this.stop();
+  }
+
+  /** Like `close`, without the event loop. */
+  closeSync(timeoutMs: number): void {
+    if (!this.unsent) return this.stop();
+    const { transport, spool, log } = this.#settings;
+    const entries = this.#unsentBatches.flatMap((batch) => batch.entries);
+    const { unsent, failure, refusals, warnings } = handOver({
+      connection: transport.connection,
+      lines: entries.map((entry) => entry.line),
+      waitsForSignups: !spool,
+      deadline: Date.now() + timeoutMs,
+    });
+    if (!unsent) this.#useSpool(() => this.#unsentBatches.forEach((batch) => batch.file?.remove()));
+    this.failure = failure;
+    this.stop(unsent);
+    warnings.forEach((warning) => log.warnRarely(warning));
+    for (const [index, refusal] of refusals) {
+      if (!entries[index]!.isReported) this.#refuse(entries[index]!, refusal);
+    }
+  }
+
+  async #awaitVerdicts(timeoutMs: number): Promise<number> {
     const wanted = this.#taken;
-    if (this.#answered < wanted && !this.#isStopped) {
+    if (this.#answered < wanted && !this.isStopped) {
       await new Promise<void>((resolve) => {
         const finish = () => {
           clearTimeout(timer);
           this.#flushes.delete(check);
           resolve();
         };
-        const check = () => (this.#answered >= wanted || this.#isStopped) && finish();
+        const check = () => (this.#answered >= wanted || this.isStopped) && finish();
         const timer =
           timeoutMs > TIMER_MAX_MS ? setInterval(check, TIMER_MAX_MS) : setTimeout(finish, Math.max(0, timeoutMs));
         this.#flushes.add(check);
@@ -139,21 +214,23 @@ export class Queue {
   }
 
   /** Stops sending. Records without a verdict stay in the spool for other clients. */
-  stop(): void {
-    if (this.#isStopped) return;
+  stop(unsent = this.unsent): void {
+    if (this.isStopped) return;
     this.#stop.abort();
+    running.delete(this);
     clearInterval(this.#spoolTimer);
-    this.#useSpool(() => this.#batches.forEach((batch) => batch.file?.release()));
-    if (this.length) {
+    clearInterval(this.#resendTimer);
+    this.#useSpool(() => this.#unsentBatches.forEach((batch) => batch.file?.release()));
+    if (unsent) {
       const fate = this.#settings.spool ? "remain in the spool" : "are lost";
-      this.#settings.log.write("error", `${this.length} unacknowledged records ${fate}: ${this.failure}`);
+      this.#settings.log.write("error", `${unsent} unacknowledged records ${fate}: ${this.failure}`);
     }
     this.#wakeSender?.();
     this.#wakeCallers();
   }
 
   async #run(): Promise<void> {
-    while (!this.#isStopped) {
+    while (!this.isStopped) {
       const batch = this.#batches[0];
       if (!batch) {
         await this.#sleep(TIMER_MAX_MS);
@@ -168,7 +245,7 @@ export class Queue {
         this.#open = undefined;
       }
       const verdicts = await this.#send(batch);
-      if (!this.#isStopped) this.#settle(batch, verdicts);
+      if (!this.isStopped) this.#settle(batch, verdicts);
     }
   }
 
@@ -184,13 +261,13 @@ export class Queue {
       background: this.#stop.signal,
     };
     await batch.file?.sync().catch((error: unknown) => this.#warnOfSpool(error));
-    for (let tries = 0; !this.#isStopped; tries++) {
+    for (let tries = 0; !this.isStopped; tries++) {
       const { status, json, retryAfter } = await transport.once(request);
       for (const usage of Array.isArray(json.unpriced) ? json.unpriced : []) {
         log.warnRarely(`this usage was counted but has no price; add a SKU for it: ${JSON.stringify(usage)}`);
       }
       if ("counts" in json && Array.isArray(json.events) && !isRetried(status)) return json.events as Verdict[];
-      if (this.#isStopped) break;
+      if (this.isStopped) break;
 
       this.failure = `${json.reason ?? status}: ${json.detail ?? "some records must be resent"}`;
       if (tries >= 5 || !isRetried(status)) {
@@ -207,7 +284,7 @@ export class Queue {
     const left = () => begun + (this.#flushes.size ? Math.min(ms, FLUSH_PAUSE_MS) : ms) - performance.now();
     do {
       await this.#sleep(Math.max(0, left()));
-    } while (left() > 0 && !this.#isStopped);
+    } while (left() > 0 && !this.isStopped);
   }
 
   #sleep(ms: number): Promise<void> {
@@ -226,22 +303,72 @@ export class Queue {
     this.#answered += batch.entries.length;
     for (const verdict of verdicts) {
       const entry = batch.entries[verdict?.index];
-      if (entry) this.#report(entry, verdict);
+      if (entry) this.#report(batch, entry, verdict);
     }
+    this.#limitHeld();
     this.#useSpool(() => batch.file?.remove());
     // Only adopted batches have no bytes. More files may be waiting behind them.
     if (!this.#batches.length && !batch.bytes) this.#adopt();
     this.#wakeCallers();
   }
 
-  #report(entry: Entry, { verdict, reason = "", detail = "", ignored = [] }: Verdict): void {
+  #report(batch: Batch, entry: Entry, { verdict, reason = "", detail = "", ignored = [] }: Verdict): void {
     const { log } = this.#settings;
     const event = fromJson(entry.line) as UsageEvent;
     if (verdict !== "refused") {
       if (ignored.length) log.warnRarely(`meter ${event.type} ignores these fields: ${ignored.join(", ")}`);
       return;
     }
-    const onRefused = entry.onRefused ?? this.#settings.onRefused;
+    if (reason === "UNKNOWN_ACCOUNT") {
+      // An adopted record may have waited in earlier processes.
+      entry.heldSince ??= batch.bytes ? Date.now() : Math.min(Date.now(), Date.parse(event.time));
+      if (Date.now() - entry.heldSince < HOLD_MS) {
+        this.#hold(entry);
+        this.failure = `${reason}: ${detail}`;
+        if (!batch.isFlushed || entry.isReported) return;
+        detail += "; the client keeps the record for a while, in case the account is about to be created";
+      }
+    }
+    this.#refuse(entry, { event, reason, detail });
+  }
+
+  #hold(entry: Entry): void {
+    let batch = this.#held.at(-1);
+    if (!batch || !hasRoom(batch)) {
+      batch = { entries: [], bytes: 0, begun: 0, file: this.#settings.spool?.newFile(), isHeld: true };
+      this.#held.push(batch);
+    }
+    this.#useSpool(() => batch.file?.append(entry.line));
+    batch.entries.push(entry);
+    batch.bytes += Buffer.byteLength(entry.line);
+  }
+
+  /** Gives up the batches that are next in line. Half of the buffer stays free for new records during a resend. */
+  #limitHeld(): void {
+    while (this.#heldCount > Math.ceil(this.#settings.recordsMax / 2)) {
+      const batch = this.#held.shift()!;
+      for (const entry of batch.entries) {
+        const event = fromJson(entry.line) as UsageEvent;
+        const detail = `account '${event.subject}' is unknown, and too many records are waiting for a sign-up`;
+        this.#refuse(entry, { event, reason: "UNKNOWN_ACCOUNT", detail });
+      }
+      this.#useSpool(() => batch.file?.remove());
+    }
+  }
+
+  #resend(batches: number): void {
+    for (const batch of this.#held.splice(0, batches)) {
+      this.#batches.push(batch);
+      this.#taken += batch.entries.length;
+      this.#wakeSender?.();
+    }
+  }
+
+  /** A callback hears of a record only once. */
+  #refuse(entry: Entry, { event, reason, detail }: Refusal): void {
+    const { log } = this.#settings;
+    const onRefused = entry.isReported ? undefined : (entry.onRefused ?? this.#settings.onRefused);
+    entry.isReported = true;
     if (!onRefused) return log.write("warn", `record ${event.id} was rejected: ${reason}: ${detail}`);
     const call = async (refusal: Refusal) => onRefused(refusal);
     call({ event, reason, detail }).catch((error: unknown) => {
@@ -251,7 +378,7 @@ export class Queue {
 
   #wakeCallers(): void {
     for (const admit of this.#blocked) {
-      if (this.#isFull && !this.#isStopped) break;
+      if (this.#isFull && !this.isStopped) break;
       this.#blocked.delete(admit);
       admit();
     }
@@ -263,7 +390,7 @@ export class Queue {
   }
 
   #tendSpool(): void {
-    this.#useSpool(() => this.#batches.forEach((batch) => batch.file?.renew()));
+    this.#useSpool(() => this.#unsentBatches.forEach((batch) => batch.file?.renew()));
     if (!this.#batches.length) this.#adopt();
   }
 

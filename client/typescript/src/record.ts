@@ -60,6 +60,10 @@ export type OnRefused = (refusal: Refusal) => unknown;
 export interface Entry {
   line: string;
   onRefused?: OnRefused;
+  /** When the record began to wait for its account's sign-up, in milliseconds since 1970. */
+  heldSince?: number;
+  /** Whether the application knows of its rejection. */
+  isReported?: boolean;
 }
 
 export type RecordArguments = [meter: string, account: string, quantity?: Quantity | null, options?: RecordOptions];

@@ -1,7 +1,6 @@
 // Sends a request: chooses the node, verifies its certificate, and retries.
 
 import { createHash, randomUUID, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { buffer } from "node:stream/consumers";
@@ -72,6 +71,9 @@ export function withKey(headers: Record<string, string>): Record<string, string>
 }
 
 export class Transport {
+  /** The constructor's arguments, for another thread. */
+  readonly connection: [urls: string[], token: string, authority?: string];
+
   readonly #urls: URL[];
   readonly #token: string;
   readonly #pinned: string | null;
@@ -79,7 +81,8 @@ export class Transport {
   #trust: (https.RequestOptions & Pick<ConnectionOptions, "ALPNProtocols">) | undefined;
   #turn = 0;
 
-  constructor(urls: string[], token: string, authorityFile?: string) {
+  constructor(urls: string[], token: string, authority?: string) {
+    this.connection = [urls, token, authority];
     this.#pinned = authorityOf(token);
     if (token.startsWith("rk_") && !this.#pinned) {
       throw new RangeError("the token is truncated or mistyped; copy it again");
@@ -89,7 +92,7 @@ export class Transport {
       throw new RangeError("url must list at least one address, each with http or https");
     }
     this.#token = token;
-    if (authorityFile) this.#trust = { ca: readFileSync(authorityFile) };
+    if (authority) this.#trust = { ca: authority };
   }
 
   /** Tries once and never throws. If no node responds, the status is 503. */

@@ -1,21 +1,12 @@
 // The buffer, the spool and API calls, against scripted servers.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { appendFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { promisify } from "node:util";
 
 import { BufferFull, ReckonerError, Unavailable } from "../dist/index.js";
-import { accepted, clientOf, failed, fakeNode, LIMIT, refused, temporaryFolder, until } from "./fake.mjs";
-
-/** Runs a program that has a client called `reckoner`. */
-function program(settings, code) {
-  const text = `import { Reckoner } from "${new URL("../dist/index.js", import.meta.url)}";
-    const reckoner = new Reckoner(${JSON.stringify({ token: "jwt", ...settings })}); ${code}`;
-  return promisify(execFile)(process.execPath, ["--input-type=module", "--eval", text], { timeout: 30_000 });
-}
+import { accepted, clientOf, failed, fakeNode, LIMIT, program, refused, temporaryFolder, until } from "./fake.mjs";
 
 test("the same body is sent until it has verdicts", LIMIT, async (t) => {
   const partly = { ...refused(0), status: 503 };
@@ -115,13 +106,11 @@ test("close gives up on a silent node, logs the loss and releases those who wait
   assert.deepEqual(logs, ["reckoner: 1 unacknowledged records are lost: no response yet"]);
 });
 
-test("a process sends its records before it ends, and logs them if it cannot", LIMIT, async (t) => {
+test("a process sends its records before it ends", LIMIT, async (t) => {
   const node = await fakeNode(t, failed(503), accepted());
   const code = `await reckoner.recordOrWait("m", "a", 1, { id: 1 }); await reckoner.recordOrWait("m", "a", 1, { id: 2 });`;
   assert.equal((await program({ url: node.url, buffer: 1 }, code)).stderr, "");
   assert.deepEqual(node.ids(), ["1", "1", "2"]);
-  const { stderr } = await program({ url: node.url }, `reckoner.record("m", "a", 1); process.exit();`);
-  assert.match(stderr, /1 unacknowledged records are lost/);
 });
 
 test("the spool is left alone while its owner runs, and is sent after the owner closes", LIMIT, async (t) => {

@@ -1,5 +1,6 @@
 // A scripted HTTP server on loopback, and a client for it.
 
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
@@ -7,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
 import { Reckoner } from "../dist/index.js";
 
@@ -25,7 +27,8 @@ export async function fakeNode(t, ...replies) {
   const server = createServer(async (request, response) => {
     const body = await text(request).catch(() => "[]");
     requests.push({ verb: request.method, url: request.url, headers: request.headers, body });
-    const reply = replies.length > 1 ? replies.shift() : replies[0];
+    const next = replies.length > 1 ? replies.shift() : replies[0];
+    const reply = typeof next === "function" ? next(JSON.parse(body)) : next;
     if (reply === "cut") request.socket.destroy();
     if (typeof reply === "string") return;
     response.writeHead(reply.status, { "content-type": "application/json", ...reply.headers });
@@ -45,6 +48,14 @@ export function clientOf(t, url, settings) {
   const reckoner = new Reckoner({ url, token: "jwt", logger, ...settings });
   t.after(() => reckoner.close({ timeoutMs: 0 }));
   return { reckoner, logs };
+}
+
+/** Runs a program that has a client called `reckoner`. */
+export function program(settings, code) {
+  const text = `import { Reckoner } from "${new URL("../dist/index.js", import.meta.url)}";
+    const reckoner = new Reckoner(${JSON.stringify({ token: "jwt", ...settings })}); ${code}`;
+  const limits = { timeout: 30_000, killSignal: "SIGKILL" };
+  return promisify(execFile)(process.execPath, ["--input-type=module", "--eval", text], limits);
 }
 
 export function temporaryFolder(t) {

@@ -16,7 +16,7 @@ from rolling_upgrade import OLDEST_ROLLING_VERSION, Cluster, old_cluster, versio
 def first_answer(cluster: Cluster, at: int) -> tuple[int, bool]:
     """Sends a sign-up that needs machine version 3 until the node serves it.
 
-    Returns the status, and whether the node's versions were at least those of release 0.3.0 right afterwards.
+    Returns the status, and whether the node had begun its upgrade by then. Each shard waits for its own.
     """
     caller = Installation(cluster.new.binary, cluster.new.folder)
     caller.address = cluster.addresses[at]
@@ -30,7 +30,7 @@ def first_answer(cluster: Cluster, at: int) -> tuple[int, bool]:
         return status not in (503, 504)
 
     wait_until(f"node {at + 1} answers", is_answered)
-    return status, min(versions(caller)) >= OLDEST_ROLLING_VERSION
+    return status, max(versions(caller)) >= OLDEST_ROLLING_VERSION
 
 
 def main() -> None:

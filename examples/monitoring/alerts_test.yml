@@ -1,6 +1,6 @@
 # Run with `promtool test rules alerts_test.yml`. Each alert must stay silent for two healthy hours, then fire on its fault.
 rule_files: [alerts.yml]
-evaluation_interval: 30s
+evaluation_interval: 1m
 tests:
   - input_series:
       - { series: 'reckoner_shards_without_leader', values: 0x120 1x90 }

@@ -136,3 +136,13 @@ fn the_example_application_lives_through_14_months() {
 fn usage_is_authorized_within_caps() {
     run("test_authorizations");
 }
+
+#[test]
+fn age_changes_no_call_and_no_automatic_action() {
+    run("test_age");
+}
+
+#[test]
+fn customers_leave_without_losing_charges_or_leaking_data() {
+    run("test_offboarding");
+}

@@ -1,8 +1,9 @@
 """Sign-up with JSON, lists, paging, idempotency keys, request ids, and events for several meters."""
 
 import json
+from collections import defaultdict
 
-from clock_node import ClockTest
+from clock_node import ClockTest, SharedClockTest
 from harness import ROOT
 
 ADA = "/v1/customers/ada"
@@ -123,3 +124,64 @@ class Conventions(ClockTest):
         account = self.request(f"GET {ADA}/allowance")
         [credit] = [row for row in account["allowances"] if row["kind"] == "credit"]
         self.assertEqual((account["hold_count"], credit["left"]), (0, "0.38"))
+
+
+class ReusedKeyTest(SharedClockTest):
+    def test_a_key_fails_on_every_other_route(self):
+        path = self.sign_up("ada", plan="free")
+        self.assertEqual(self.send(f"POST {path}/credits", {"amount": 5}, idempotency_key="used")[0], 200)
+        parts = {"customer": "ada", "payer": "ada", "account": "ada", "number": "ada-0001", "cycle": "2026-02"}
+        document = json.loads((ROOT / "client/openapi.json").read_text())
+
+        def sample(schema):
+            """A value with only the required fields, because a malformed request is rejected before its key is read."""
+            if "$ref" in schema:
+                return sample(document["components"]["schemas"][schema["$ref"].split("/")[-1]])
+            if schema.get("type") == "array":
+                return [sample(schema["items"])]
+            if schema.get("type", "object") == "object":
+                return {name: sample(schema["properties"][name]) for name in schema.get("required", [])}
+            return "1"
+
+        bodies = {
+            "/v1/customers": {"customer": "new"},
+            "/v1/accounts/{account}/move": {"to": "new", "at": "2026-03-01"},
+            "/v1/tokens": {"name": "new", "grant": {"roles": ["billing"]}},
+        }
+        posts = {route: verbs["post"] for route, verbs in document["paths"].items() if "post" in verbs}
+        keyed = {route: post for route, post in posts.items() if "idempotency" in str(post.get("parameters")).lower()}
+        self.assertGreater(len(keyed), 40)
+        for route, post in keyed.items():
+            with self.subTest(route):
+                content = post.get("requestBody", {}).get("content", {})
+                body = bodies.get(route) or sample(content.get("application/json", {}).get("schema", {}))
+                request = "POST " + route.format_map(defaultdict(lambda: "1", parts))
+                self.assertIn("ID_REUSED", self.rejection(request, body, idempotency_key="used"))
+
+    def test_a_key_that_serves_as_an_id_or_a_reference_is_bound_to_its_request(self):
+        bob, eve = self.sign_up("bob", plan="free"), self.sign_up("eve", plan="free")
+        lines = [{"description": "Workshop", "unit_price": "40"}]
+        for route, body, other in [
+            ("credits", {"amount": 5}, {"amount": 6}),
+            ("coupons", {"percent": 5}, {"percent": 6}),
+            ("invoices", {"lines": lines}, {"lines": lines * 2}),
+            ("top-ups", {"amount": 10}, {"amount": 11}),
+            ("bills/bob-0001/refunds", {"amount": 3, "reason": "late"}, {"amount": 4, "reason": "late"}),
+            ("payers/bob/receipts", {"amount": 60}, {"amount": 61}),
+            ("payers/bob/paybacks", {"amount": 2, "by_hand": True}, {"amount": 1, "by_hand": True}),
+        ]:
+            with self.subTest(route):
+                key = route.split("/")[-1]
+                self.advance()
+                for _ in range(2):
+                    self.assertIn(self.send(f"POST {bob}/{route}", body, idempotency_key=key)[0], (200, 201))
+                for request, changed in [
+                    (f"POST {bob}/{route}", other),
+                    (f"POST {eve}/{route.replace('bob', 'eve')}", body),
+                    (f"POST {eve}/credits", {"amount": 7}),
+                    (f"POST {eve}/end", {}),
+                ]:
+                    self.assertIn("ID_REUSED", self.rejection(request, changed, idempotency_key=key))
+        [balance] = self.request(f"GET {bob}/payers")["payers"][0]["balances"]
+        self.assertEqual((self.billed("bob"), float(balance["balance"])), ([40, 10, -3], 40 + 10 - 3 - 60 + 2))
+        self.assertEqual((self.billed("eve"), self.feed("eve", "types=grant.changed")), ([], []))

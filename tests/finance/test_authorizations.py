@@ -6,9 +6,10 @@ On the plan `pro`, 100 images a month are free, the next 100 cost 0.09 and furth
 import asyncio
 import itertools
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
+from datetime import date, datetime, timedelta
 
 import tools
+from clock_node import SharedClockTest
 from harness import free_address, wait_until
 from shop import ShopTest
 
@@ -384,3 +385,165 @@ class AuthorizationTest(ShopTest):
         ):
             self.assertIsNone(hold.decision)
         self.assert_limit(400 - 100 - 3 - 20 - 7)
+
+
+class CapsAndHoldsTest(SharedClockTest):
+    """A call costs 1.00 and a page 2.00. The plan `prepaid` serves what is paid for, and `budget` 50.00 a month."""
+
+    start = "2026-02-24T09:00:00Z"
+
+    def answer(self, event, query="dry_run=true"):
+        reply = self.request(f"POST /v1/authorizations?{query}", event)
+        return "allowed" if reply["allowed"] else reply.get("cap") or reply["reason"]
+
+    def assert_limit(self, account, calls, cap, **fields):
+        answers = [self.answer(self.event(account, quantity, **fields)) for quantity in (calls, calls + 1)]
+        self.assertEqual(answers, ["allowed", cap], (account, fields))
+
+    def prepaid(self, customer, **fields):
+        path = self.sign_up(customer, plan="prepaid", **fields)
+        self.request(f"POST {path}/top-ups", {"id": "first", "amount": 100})
+        return path
+
+    def hold(self, account, quantity, **fields):
+        event = self.event(account, quantity, **fields)
+        self.assertEqual(self.answer(event, "ttl=3600"), "allowed")
+        return event
+
+    def release(self, event):
+        query = f"account={event['subject']}&source=gw&id={event['id']}"
+        return self.request(f"DELETE /v1/authorizations?{query}")["released"]
+
+    def standing(self, customer):
+        return self.request(f"GET /v1/customers/{customer}/allowance")["hold_count"], self.credit_left(customer)
+
+    def test_caps_hold_before_and_after_a_plan_and_across_midnight(self):
+        changes = [
+            ("starts", "", {"action": "start", "plan": "budget"}),
+            ("ends", "budget", {"action": "end"}),
+            ("tightens", "free", {"action": "change", "plan": "budget", "settle": "time"}),
+            ("loosens", "budget", {"action": "change", "plan": "free", "settle": "time"}),
+        ]
+        # The first midnight lies within a cycle. The second lies between two, and each of them has its own caps.
+        month_end = (date.fromisoformat(self.day(2)).replace(day=1) + timedelta(31)).replace(day=1) - timedelta(1)
+        for eve in (self.day(1), str(month_end)):
+            self.advance(f"{eve}T23:57:00Z")
+            day = self.day(1)
+            for name, plan, action in changes:
+                path = self.sign_up(f"{name}-{day}", plan=plan)
+                self.request(f"POST {path}/subscriptions/main", action | {"from": day})
+            self.request(f"POST {self.prepaid(f'spent-{day}')}/subscriptions/main", {"action": "end", "from": day})
+
+            before, after = f"{eve}T23:59:00Z", f"{day}T00:01:00Z"
+            is_new_cycle = day.endswith("-01")
+            for now, time, uncapped in [
+                (before, before, "tightens"),
+                (before, after, "loosens" if is_new_cycle else ""),
+                (after, before, "tightens" if is_new_cycle else ""),
+                (after, after, "loosens"),
+            ]:
+                if self.now() < now:
+                    self.advance(now)
+                with self.subTest(now=now, time=time):
+                    self.assert_limit(f"spent-{day}", 100, "prepaid", time=time)
+                    for name in {name for name, *_ in changes} - {uncapped}:
+                        self.assert_limit(f"{name}-{day}", 50, "budget", time=time)
+                    if uncapped:
+                        self.assertEqual(self.answer(self.event(f"{uncapped}-{day}", 5000, time=time)), "allowed")
+
+    def test_caps_hold_for_days_without_a_plan_until_an_uncapped_one_starts(self):
+        start = {"action": "start", "plan": "budget", "from": self.day(40)}
+        self.request(f"POST {self.sign_up('waiting')}/subscriptions/main", start)
+        path = self.prepaid("former")
+        self.request(f"POST {path}/subscriptions/main", {"action": "end", "from": self.day(1)})
+        self.advance(f"{self.day(2)}T09:00:00Z")
+        self.assert_limit("waiting", 50, "budget")
+        self.assertEqual(self.answer(self.event("former", 60), "count=true"), "allowed")
+        self.assert_limit("former", 100 - 60, "prepaid")
+        self.request(f"POST {path}/subscriptions/main", {"action": "start", "plan": "free"})
+        self.assertEqual(self.answer(self.event("former", 5000)), "allowed")
+
+    def test_an_events_id_settles_or_releases_all_its_meters(self):
+        def settle(event, quantity, **fields):
+            self.request("POST /v1/events", event | {"data": {"quantity": quantity}} | fields)
+
+        def settle_as_row(event):
+            row = {"id": f"{event['id']}/pages", "account": event["subject"], "service": "api", "usage_type": "pages"}
+            rows = [row | {"quantity": "5", "start": event["time"]}]
+            self.request("POST /v1/usage", {"producer": "gw", "rows": rows})
+
+        for name, finish, cost in [
+            ("released", lambda event: self.assertEqual([self.release(event) for _ in range(2)], [True, False]), 0),
+            ("both", lambda event: settle(event, {"calls": 10, "pages": 5}), 10 + 5 * 2),
+            ("omitted", lambda event: settle(event, {"pages": 5}), 5 * 2),
+            ("zero", lambda event: settle(event, {"calls": 0, "pages": 5}), 5 * 2),
+            ("single", lambda event: settle(event, 10, type="calls"), 10),
+            ("row", settle_as_row, 5 * 2),
+        ]:
+            with self.subTest(name):
+                self.prepaid(name)
+                event = self.hold(name, {"calls": 30, "pages": 20}, type="api", id=name)
+                # This id only begins like the other one.
+                self.hold(name, {"calls": 1, "pages": 1}, type="api", id=f"{name}2")
+                self.assertEqual(self.standing(name), (4, 100 - 70 - 3))
+                finish(event)
+                self.assertEqual(self.standing(name), (2, 100 - cost - 3))
+
+    def test_an_event_for_several_meters_settles_a_hold_on_one(self):
+        self.prepaid("grown")
+        event = self.hold("grown", 30)
+        self.request("POST /v1/events", event | {"type": "api", "data": {"quantity": {"calls": 10, "pages": 5}}})
+        self.assertEqual(self.standing("grown"), (0, 100 - 10 - 5 * 2))
+
+    def test_a_hold_keeps_its_account_from_moving(self):
+        path, today = self.prepaid("seller"), self.day()
+        self.sign_up("buyer", plan="budget")
+        for account in ("team", "idle"):
+            self.request(f"POST {path}/accounts", {"id": account})
+        event, move = self.hold("team", 100), {"to": "buyer", "at": today}
+        self.assertIn("authorized usage", self.rejection("POST /v1/accounts/team/move", move))
+        self.assertIn(
+            "authorized usage", self.node.attempt(f"accounts move team --to buyer --at {today} --apply").stderr
+        )
+
+        members = [{"id": "team", "until": today}, {"id": "idle"}]
+        document = {"catalogue": "app", "cycles": {"first": today[:7]}, "accounts": members}
+        self.assertIn("must remain in the hierarchy", self.rejection(f"PUT {path}", document))
+        self.request("POST /v1/accounts/idle/move", move)
+        self.assertEqual(self.standing("seller"), (1, 0))
+
+        self.assertTrue(self.release(event))
+        self.request("POST /v1/accounts/team/move", move)
+        self.assertEqual(self.standing("seller"), (0, 100))
+        self.assert_limit("team", 50, "budget")
+
+    def test_a_hold_keeps_its_customer_from_being_deleted(self):
+        for name in ("freed", "expired", "served"):
+            path = self.sign_up(name, plan="budget")
+            event = self.hold(name, 50)
+            self.assertIn("authorized usage", self.rejection(f"DELETE {path}"))
+            if name == "served":
+                self.assertEqual(self.request("POST /v1/events", event)["counts"], {"accepted": 1})
+                self.assertIn("IN_USE", self.rejection(f"DELETE {path}"))
+                continue
+            if name == "freed":
+                self.release(event)
+            else:
+                self.advance((datetime.fromisoformat(self.now()) + timedelta(hours=2)).isoformat())
+            self.request(f"DELETE {path}")
+
+    def test_an_ended_customer_is_denied(self):
+        self.advance(f"{self.day(1)}T23:57:00Z")
+        today, tomorrow = self.day(), self.day(1)
+        for name, body in [("now", {}), ("today", {"on": today}), ("tomorrow", {"on": tomorrow})]:
+            path = self.sign_up(name, plan="budget", since=self.day(-1))
+            self.request(f"POST {path}/accounts", {"id": f"{name}-team"})
+            self.request(f"POST {path}/end", body)
+        self.assertEqual(self.answer(self.event("tomorrow", 1)), "allowed")
+        self.assertEqual(self.answer(self.event("tomorrow", 1, time=f"{tomorrow}T00:01:00Z")), "ended")
+
+        for now, names in [("", ["now", "today"]), (f"{tomorrow}T00:01:00Z", ["now", "today", "tomorrow"])]:
+            self.advance(now)
+            for account in (*names, *(f"{name}-team" for name in names)):
+                answers = [self.answer(self.event(account, 1), query) for query in ("", "count=true", "dry_run=true")]
+                self.assertEqual([*answers, self.answer([], f"account={account}")], ["ended"] * 4, account)

@@ -460,6 +460,8 @@ class TestRandomYears(BooksTest):
                     self.act(name, dice, f"{month}-{10 + at}", months[max(at - 2, 0)])
             self.advance(f"{months[at + 1]}-09")
             self.close(month)
+            # Corrections for late usage follow the close, and must not arrive between two reports.
+            self.advance()
             for name in customers:
                 self.check_open_invoices(name, f"{months[at + 1]}-10")
             if at % 4 == 1:

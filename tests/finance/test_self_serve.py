@@ -3,6 +3,7 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+from clock_node import SharedClockTest
 from harness import free_address, wait_until
 from price_list import catalogue, plan, tax
 from shop import ShopTest
@@ -180,3 +181,74 @@ class SelfServe(ShopTest):
         shop.run("bills refund --customer acme --bill acme-0019 --amount 12 --reason mistake")
         self.assertEqual((self.left(), self.top_up("order-2")), (190, "same"))
         self.verify()
+
+
+class CardFirstTest(SharedClockTest):
+    """Top-ups without `after_payment`, on a plan that serves only what is paid for. A call costs 1.00."""
+
+    def allows(self, customer, calls):
+        return self.request("POST /v1/authorizations?dry_run=true", self.event(customer, calls))["allowed"]
+
+    def payments(self, customer):
+        payments = self.request(f"GET /v1/customers/{customer}/payers")["payers"][0]["payments"]
+        return sorted((payment["state"], payment["amount"]) for payment in payments)
+
+    def failing(self, customer):
+        tasks = self.node.json("work list", (0, 2))["tasks"]
+        return [task["subject"] for task in tasks if (task["kind"], task["customer"]) == ("failing", customer)]
+
+    def test_a_declined_card_buys_nothing(self):
+        order = {"id": "order", "amount": 500}
+        for card in ("tok_stolen", "tok_no_funds"):
+            name = card.removeprefix("tok_")
+            path = self.sign_up(name, card, plan="prepaid")
+            self.assertIn("card payment failed", self.rejection(f"POST {path}/top-ups", order))
+            # A card that is known to be dead does not turn its payer into one that buys on account.
+            self.node.run(f"customers top-up {name} --id other --amount 500", (1,))
+            self.advance()
+            self.assertEqual((self.credit_left(name), self.billed(name), self.allows(name, 1)), (0, [], False))
+
+            self.add_card(name, "tok_visa")
+            verdicts = [self.request(f"POST {path}/top-ups", order)["verdict"] for _ in range(2)]
+            self.assertEqual(
+                (verdicts, self.allows(name, 500), self.allows(name, 501)), (["changed", "same"], True, False)
+            )
+            self.advance()
+            received = [amount for state, amount in self.payments(name) if state == "received"]
+            self.assertEqual((self.billed(name), received), ([500], ["500.00"]))
+
+    def test_credit_cannot_be_spent_while_its_payment_is_pending(self):
+        path = self.sign_up("slow", "tok_slow", plan="prepaid")
+        with ThreadPoolExecutor() as pool:
+            reply = pool.submit(self.request, f"POST {path}/top-ups", {"id": "order", "amount": 40})
+            wait_until("the card is charged", lambda: self.payments("slow"))
+            is_allowed, [(state, _)] = self.allows("slow", 1), self.payments("slow")
+            self.assertTrue(state == "received" or not is_allowed)
+            self.assertEqual((reply.result()["verdict"], self.allows("slow", 40)), ("changed", True))
+
+    def test_simultaneous_top_ups_are_each_paid_once(self):
+        path = self.sign_up("busy", "tok_visa", plan="prepaid")
+        orders = [{"id": f"order-{amount}", "amount": amount} for amount in (10, 20, 30, 40, 10, 20)]
+        with ThreadPoolExecutor(6) as pool:
+            list(pool.map(lambda order: self.request(f"POST {path}/top-ups", order), orders))
+        self.advance()
+        received = [("received", f"{amount}.00") for amount in (10, 20, 30, 40)]
+        self.assertEqual((self.credit_left("busy"), self.payments("busy")), (100, received))
+
+    def test_a_payer_without_a_card_buys_on_account(self):
+        path = self.sign_up("invoiced", plan="prepaid")
+        self.request(f"POST {path}/top-ups", {"id": "order", "amount": 40})
+        self.assertEqual((self.allows("invoiced", 40), self.payments("invoiced")), (True, []))
+
+    def test_an_automatic_top_up_that_keeps_failing_adds_nothing_and_is_listed(self):
+        for name, card in [("dead", "tok_stolen"), ("empty", "tok_no_funds")]:
+            path = self.sign_up(name, card, plan="prepaid")
+            self.request(f"PUT {path}/auto-top-up", {"amount": 50, "below": 20})
+            tomorrow = self.day(1)
+            for minutes in (10, 20, 30):
+                self.advance(f"{tomorrow}T00:{minutes}:00Z")
+            self.assertEqual((self.credit_left(name), self.billed(name), self.failing(name)), (0, [], ["top-up"]))
+
+            self.add_card(name, "tok_visa")
+            self.advance(f"{self.day()}T01:00:00Z")
+            self.assertEqual((self.credit_left(name), self.billed(name), self.failing(name)), (50, [50], []))

@@ -279,7 +279,8 @@ class Subscriptions(ShopTest):
         self.await_events("renewed 10-01 team", customer="prompt")
         self.go("10-10")
         self.shop.run("customers end acme")
-        self.await_events("started 09-01 team", "renewed 10-01 team", "ended 10-10 team")
+        self.go("10-11")
+        self.await_events("started 09-01 team", "renewed 10-01 team", "ended 10-11 team")
         self.go("11-01")
         self.await_events("cancel 11-01 team", "ended 11-01 team", customer="bulk")
 

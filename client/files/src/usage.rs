@@ -27,6 +27,10 @@ use super::table::source::{Source, SourceReader};
 /// The producer of records that name none. It is the same for all files, so that a record in two files counts once.
 pub const PRODUCER: &str = "usage-push";
 
+/// The beginning of the producer names under which files without ids are sent.
+#[doc(hidden)]
+pub const FILE_PRODUCER_PREFIX: &str = "file-";
+
 /// A longer line is no usage record; it is refused without keeping it in memory.
 const LINE_BYTES_MAX: usize = 1 << 20;
 

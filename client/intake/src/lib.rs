@@ -11,6 +11,7 @@ mod event_properties;
 #[cfg(test)]
 mod event_properties_test;
 pub mod events;
+pub mod moved_totals;
 pub mod packing;
 pub mod records;
 pub mod rows;

@@ -123,7 +123,7 @@ impl TotalList {
 }
 
 /// Only a meter that counts money takes a record with an amount.
-fn counted(total: &UsageRecord) -> i128 {
+pub(crate) fn counted(total: &UsageRecord) -> i128 {
     total.amount.map_or(total.quantity.0, |amount| amount.0)
 }
 

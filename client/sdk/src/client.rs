@@ -18,6 +18,7 @@ mod migration;
 mod numbers;
 mod offboarding;
 mod payments;
+mod producer_history;
 mod profiles;
 mod properties;
 mod receivables;

@@ -134,6 +134,63 @@ fn only_counted_records_are_called_duplicates() {
 }
 
 #[test]
+fn a_file_without_ids_counts_only_its_new_rows_after_it_has_grown_or_was_repaired() {
+    let shop = Shop::open();
+    let table = |rows: &[&str]| format!("usage_type,start,quantity\n{}\n", rows.join("\n"));
+    let push = |rows: &[&str]| shop.outcome(&table(rows), "");
+    let (first, second, third) = ("input,2024-09-02,1", "input,2024-09-03,20", "input,2024-09-04,300");
+
+    assert_eq!(push(&[first, first, "inptu,2024-09-03,20"]), json!([2, 0, ["UNKNOWN_METER"]]));
+    assert_eq!(push(&[first, first, second]), json!([1, 2, []]), "repaired");
+    assert_eq!(push(&[third, first, second, first, first]), json!([2, 3, []]), "grown and sorted");
+    assert_eq!(push(&[first, first, second]), json!([0, 3, []]), "an older copy");
+    let saved_again = table(&[first, first, first, second, third]).replace('\n', "\r\n").replace(",20\r", ",20.0\r");
+    assert_eq!(shop.outcome(&format!("\u{feff}{saved_again}"), ""), json!([0, 5, []]));
+    assert_eq!(shop.counted("2024-09"), format!("input {}", 3 + 20 + 300));
+
+    let edited = table(&[first, first, first, "input,2024-09-03,25", third]);
+    let overlapping = table(&[third, "input,2024-09-05,4000"]);
+    for file in [&edited, &overlapping, &table(&[first])] {
+        let result = shop.push(file, "");
+        assert!(result.code == 1 && result.stderr.contains("in common with earlier files"), "{}", result.stderr);
+    }
+    assert_eq!(shop.outcome(&overlapping, "--partial"), json!([1, 1, []]));
+    assert_eq!(shop.outcome(&table(&[first]), "--producer other-host"), json!([1, 0, []]));
+    assert_eq!(shop.counted("2024-09"), format!("input {}", 3 + 20 + 300 + 4_000 + 1));
+}
+
+/// Release 0.3.0 pushed every file without ids as `--by-line` does.
+#[test]
+fn lines_that_were_counted_by_number_are_not_counted_by_content() {
+    let (shop, file) = (Shop::open(), "start,quantity\n2024-09-02,1\n2024-09-03,20\n");
+    assert_eq!(shop.outcome(file, "--set usage_type=input --by-line"), json!([2, 0, []]));
+    let push = |more: &str| shop.outcome(&format!("{file}{more}"), "--set usage_type=input");
+    assert_eq!(push(""), json!([0, 2, []]));
+    assert_eq!(push("2024-09-04,300\n"), json!([1, 2, []]));
+    assert_eq!(push("2024-09-04,300\n2024-09-05,4000\n"), json!([1, 3, []]));
+    assert_eq!(shop.counted("2024-09"), "input 4321");
+}
+
+#[test]
+fn a_restated_export_cannot_leave_a_moved_total_behind() {
+    let shop = Shop::open();
+    let (options, header) = ("--set usage_type=input --restate --producer export", "region,start,quantity");
+    let restate = |rows: &str| shop.outcome(&format!("{header}\n{rows}"), options);
+    assert_eq!(restate("eu,2024-09-05,1000\n"), json!([1, 0, []]));
+
+    // To another region, also with another value, and to another day.
+    for moved in ["us,2024-09-05,1000\nus,2024-09-06,10\n", "us,2024-09-05,1100\n", "eu,2024-09-06,1000\n"] {
+        let result = shop.push(&format!("{header}\n{moved}"), options);
+        assert!(result.code == 1 && result.stderr.contains("region=eu"), "{moved}: {}", result.stderr);
+    }
+    assert_eq!(restate("eu,2024-09-05,0\nus,2024-09-05,1000\nus,2024-09-06,10\n"), json!([3, 0, []]));
+    assert_eq!(restate("us,2024-09-07,200\n"), json!([1, 0, []]), "an export of one further day");
+    let part = format!("{header}\neu,2024-09-07,3\n");
+    assert_eq!(shop.outcome(&part, &format!("{options} --partial")), json!([1, 0, []]));
+    assert_eq!(shop.counted("2024-09"), format!("input 3, input {}", 1_000 + 10 + 200));
+}
+
+#[test]
 fn a_date_is_the_customers_day_in_a_push_and_in_a_simulation() {
     let (shop, file) = (Shop::open(), "id,usage_type,start,quantity\na,input,2024-09-30,100\nb,input,01.10.2024,200\n");
     let preview: Value = serde_json::from_str(&shop.push(file, "--dry-run").stdout).unwrap();

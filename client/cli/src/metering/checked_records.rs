@@ -10,6 +10,7 @@ use reckoner_shard::base::id::{AccountId, MeterId};
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::pricing::document::{Aggregation, LevelRecords};
 use reckoner_shard::usage::record::UsageRecord;
 use tokio::time::Instant;
 
@@ -27,6 +28,8 @@ pub(super) struct Assignment {
     pub quantity: Quantity,
     pub cycle: CycleId,
     pub is_unpriced: bool,
+    /// The record replaces an earlier reading of the same time, instead of adding to it.
+    pub is_reading: bool,
 }
 
 /// The valid records of a file. Invalid lines are collected in `problems`.
@@ -91,6 +94,12 @@ impl<'c> CheckedRecords<'c> {
         Ok((count > 0).then_some(records))
     }
 
+    /// The customer that has the record's account at its start.
+    pub async fn customer(&self, record: &UsageRecord) -> Result<Option<AccountId>, Error> {
+        let members = self.client.members(&record.account, record.start, self.since).await?;
+        Ok(members.iter().find(|member| member.holds(record.start)).map(|member| member.root.clone()))
+    }
+
     /// The checks that need the record's customer and catalogue.
     pub async fn assign(&self, record: &UsageRecord) -> Result<Result<Assignment, Refusal>, Error> {
         let members = self.client.members(&record.account, record.start, self.since).await?;
@@ -120,6 +129,10 @@ impl<'c> CheckedRecords<'c> {
             quantity: values.quantity,
             cycle: self.calendars.at(&record.account, record.start).cycle_at(record.start),
             is_unpriced: catalogue.lacks_price(index, &series.dimensions),
+            is_reading: match meter.aggregation {
+                Aggregation::TimeWeighted => meter.level.records != LevelRecords::Change && !meter.level.takes_shares(),
+                aggregation => aggregation == Aggregation::Latest,
+            },
         }))
     }
 }

@@ -1,5 +1,5 @@
-//! Opens the producers of a file whose records are identified by line. Each producer keeps a mark of the lines that it
-//! has sent and of their mapping, so that other content is never reported as a duplicate.
+//! Opens the producers of a file without ids. Each producer keeps a mark of the file's mapping, and a named one also of
+//! the lines that it has sent, so that other content is never reported as a duplicate.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
@@ -8,7 +8,7 @@ use reckoner_files::columns::{ATTRIBUTE, ColumnName, PROPERTIES};
 use reckoner_files::input::Input;
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_files::table::spool::ROW_BYTES_MAX;
-use reckoner_files::usage::UsageReader;
+use reckoner_files::usage::{FILE_PRODUCER_PREFIX, UsageReader};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::FileMark;
@@ -48,7 +48,8 @@ pub(super) fn mapping_key(options: &ReadOptions) -> Option<Digest> {
 
 /// The producer that is named after the digest of a file.
 pub(super) fn content_producer(digest: blake3::Hash) -> Result<ProducerId, Error> {
-    ProducerId::new(&format!("file-{}", &digest.to_hex()[..32])).map_err(|bad| Error::invalid(bad.to_string()))
+    ProducerId::new(&format!("{FILE_PRODUCER_PREFIX}{}", &digest.to_hex()[..32]))
+        .map_err(|bad| Error::invalid(bad.to_string()))
 }
 
 fn keyed(digest: Digest, key: Option<Digest>) -> Digest {
@@ -93,6 +94,27 @@ impl FileLines<'_> {
             false => self.input.digest()?,
         };
         content_producer(digest)
+    }
+
+    /// The longest beginning of the file that was once pushed as a whole file: its producer and its last line.
+    pub fn pushed_beginning(
+        &self,
+        was_pushed: &dyn Fn(&ProducerId) -> bool,
+    ) -> Result<Option<(ProducerId, u64)>, Error> {
+        let (mut bytes, mut hasher, mut text) = (self.input.bytes(), blake3::Hasher::new(), Vec::new());
+        let (mut line, mut found) = (0, None);
+        while bytes.read_until(b'\n', &mut text).map_err(|error| self.input.failed(&error))? > 0 {
+            // A JSON file was hashed without a line end if it had none.
+            let (content, end) = text.split_at(text.trim_ascii_end().len());
+            let unterminated = hasher.update(content);
+            let unterminated = content.ends_with(b"}").then(|| unterminated.finalize());
+            line += 1;
+            for digest in unterminated.into_iter().chain([hasher.update(end).finalize()]) {
+                found = Some(content_producer(digest)?).filter(was_pushed).map(|name| (name, line)).or(found);
+            }
+            text.clear();
+        }
+        Ok(found)
     }
 
     /// Opens a producer that is named after the file's content, if the file had the same mapping before. Unless
@@ -216,6 +238,6 @@ impl OpenProducer {
     }
 }
 
-fn mismatch(detail: String) -> Error {
+pub(super) fn mismatch(detail: String) -> Error {
     Refusal::new(Reason::ProducerMismatch, detail).into()
 }

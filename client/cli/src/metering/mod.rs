@@ -12,6 +12,7 @@ mod push_report;
 pub mod records;
 pub mod repair;
 mod restate;
+mod row_ids;
 mod sending;
 mod survey;
 pub mod usage;

@@ -1,9 +1,11 @@
 //! `usage push`: checks a file and its mapping, and then sends its records. They are identified by their ids, by their
-//! lines if they have no ids, or by their series and period with `--restate`.
+//! content or their lines if they have no ids, or by their series and period with `--restate`.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use reckoner_files::input::{Input, OpenInput};
+use hashbrown::HashSet;
+use reckoner_files::input::{FolderFile, Input, OpenInput};
 use reckoner_files::rows::options::ReadOptions;
 pub use reckoner_files::usage::PRODUCER;
 use reckoner_files::usage::UsageReader;
@@ -12,13 +14,15 @@ use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::ProducerId;
+use reckoner_shard::usage::ids::producer_hash;
 
 use super::checked_records::CheckedRecords;
 use super::file_marks::{FileLines, OpenProducer, content_producer, mapping_key};
 use super::problems::{LINE_CHANGED, PROBLEMS_LISTED, Problems};
 use super::push_arguments::PushArguments;
 use super::push_report::PushOutcome;
-use super::sending::FileSender;
+use super::row_ids::{FileRows, ROWS_PRODUCER};
+use super::sending::{FileSender, Identity};
 use super::survey::{KnownBy, Survey, survey as survey_file};
 use super::{dry_run, restate};
 use crate::convert::producers::{DONE_MARKER, MARKER, file_marker};
@@ -34,6 +38,21 @@ const LINES_LOCATED: usize = 10;
 
 /// A producer, and the options of its pass over a file unless it only keeps a mark.
 type Pass = (OpenProducer, Option<ReadOptions>);
+
+/// A file, or a file of a folder, under the producers that are named after its bytes.
+struct Part<'p> {
+    file: Option<&'p FolderFile>,
+    passes: Vec<Pass>,
+    /// The last of its lines that are identified by number; 0 if none is.
+    last_numbered: u64,
+}
+
+impl Part<'_> {
+    /// The lines of the whole input that are identified by number. Line 1 of a folder's file is its header.
+    fn numbered_lines(&self) -> RangeInclusive<u64> {
+        self.file.map_or(1..=self.last_numbered, |file| file.rows_before + 2..=file.rows_before + file.rows + 1)
+    }
+}
 
 /// One run of the command.
 struct Push<'p> {
@@ -67,17 +86,22 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
         return dry_run::run(&input.name, push.checked_records()?, arguments.restate, out).await;
     }
 
+    let is_numbered = arguments.by_line || arguments.producer.is_some() || inherited.is_some();
+    if survey.known_by == KnownBy::Line && !is_numbered && client.has_producer_history().await? {
+        survey.known_by = KnownBy::Content;
+    }
     let lines = FileLines { input: &input, has_unterminated_record: survey.has_unterminated_record };
     let producer = match (inherited.as_ref().or(arguments.producer.as_ref()), survey.known_by) {
         (Some(name), _) => name.clone(),
         (None, KnownBy::Line) => lines.producer()?,
+        (None, KnownBy::Content) => producer_named(ROWS_PRODUCER)?,
         (None, KnownBy::Id | KnownBy::Period) => producer_named(PRODUCER)?,
     };
     let give_up_after = Duration::from_secs(globals.timeout);
     let settings = BatchSettings { give_up_after, age_max: BATCH_AGE_MAX, ..BatchSettings::default() };
     let mut outcome = PushOutcome::new(producer, survey.known_by);
 
-    // The good lines of a file without ids would count again in the repaired file. A named file may still be growing.
+    // A file without ids is sent only as a whole, unless it is named and may still be growing.
     let Survey { known_by, records, problems, stopped, is_cut_off, .. } = survey;
     if problems.count() > 0 || (stopped.is_some() && !(is_cut_off && arguments.producer.is_some())) {
         outcome.records = records.saturating_sub(problems.count());
@@ -90,21 +114,20 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let (calendars, is_archived) = (Calendars::default(), options.table.is_archived);
     let mut sender = FileSender { client: &client, settings: settings.clone(), bar, calendars, is_archived };
     let sent = match known_by {
-        KnownBy::Id => sender.send(push.reader(&options)?, (outcome.producer.clone(), None), &mut outcome).await,
+        KnownBy::Id => {
+            sender.send(push.reader(&options)?, (outcome.producer.clone(), Identity::OwnIds), &mut outcome).await
+        }
         KnownBy::Period => {
             let producer =
                 OpenProducer::of_totals(&client, outcome.producer.clone(), &options, push.reader(&options)?).await?;
             let records = push.checked_records()?;
-            restate::send(&client, producer, (records, is_archived), arguments.as_of, settings, &mut outcome).await
+            restate::send(&client, producer, (records, is_archived), arguments, settings, &mut outcome).await
         }
-        KnownBy::Line if arguments.producer.is_none() && !input.files().is_empty() => {
-            let passes = push.open_file_producers(&lines, &mut outcome).await?;
-            push.send_files(&mut sender, passes, &mut outcome).await
-        }
+        KnownBy::Content => push.send_by_content(&mut sender, &lines, &mut outcome).await,
         KnownBy::Line => {
             push.explain_lines(inherited.is_some());
-            let passes = push.open_producers(&lines, outcome.producer.clone(), &mut outcome).await?;
-            push.send_lines(&mut sender, passes, &mut outcome).await
+            let parts = push.open_parts(&lines, (outcome.producer.clone(), &|_| true), &mut outcome).await?;
+            push.send_parts(&mut sender, parts, &mut outcome).await
         }
     };
     sender.bar.finish_and_clear();
@@ -205,35 +228,92 @@ impl<'p> Push<'p> {
         });
     }
 
-    /// Opens the producers of each file of a folder, so that a file counts once however the folder grows.
-    async fn open_file_producers(
-        &self,
-        lines: &FileLines<'_>,
-        outcome: &mut PushOutcome,
-    ) -> Result<Vec<Vec<Pass>>, Error> {
-        self.out.say(
-            "duplicates are detected by the content of each file, so you can add files to the folder and push it again. \
-             If files are rewritten with other rows, all their records are counted again; for such an export, use \
-             --restate",
-        );
-        let mut passes = Vec::new();
-        for file in self.input.files() {
-            outcome.producer = content_producer(file.digest)?;
-            passes.push(self.open_producers(lines, outcome.producer.clone(), outcome).await?);
-        }
-        Ok(passes)
-    }
-
-    async fn send_files(
+    /// Lines that were pushed by number, as release 0.3.0 pushed all, keep their numbers. The others get derived ids.
+    async fn send_by_content(
         &self,
         sender: &mut FileSender<'_>,
-        passes: Vec<Vec<Pass>>,
+        lines: &FileLines<'_>,
         outcome: &mut PushOutcome,
     ) -> Result<(), Error> {
-        for (file, passes) in self.input.files().iter().zip(passes).filter(|(file, _)| file.rows > 0) {
-            outcome.problems.lines_before = file.rows_before;
-            Push { input: &self.input.rows_of(file)?, ..*self }.send_lines(sender, passes, outcome).await?;
+        let numbered: HashSet<u64> = self.client.file_producers().await?.into_iter().collect();
+        let is_numbered = |name: &ProducerId| {
+            let mut passes = self.options.quantities.iter().map(|quantity| format!("{name}/{}", quantity.usage_type));
+            numbered.contains(&producer_hash(name.as_str()))
+                || passes.any(|name| numbered.contains(&producer_hash(&name)))
+        };
+        let (whole, producer) = (lines.producer()?, outcome.producer.clone());
+        let mut parts = self.open_parts(lines, (whole.clone(), &is_numbered), outcome).await?;
+        let may_have_grown = !numbered.is_empty() && self.input.files().is_empty() && !is_numbered(&whole);
+        if may_have_grown && let Some((name, last_numbered)) = lines.pushed_beginning(&is_numbered)? {
+            parts.push(Part { file: None, passes: self.open_producers(lines, name, outcome).await?, last_numbered });
         }
+        (outcome.producer, outcome.epoch) = (producer.clone(), None);
+
+        let numbered_parts = Vec::from_iter(parts.iter().filter(|part| part.last_numbered > 0));
+        let ranges = Vec::from_iter(numbered_parts.iter().map(|part| part.numbered_lines()));
+        let has_id = |line| {
+            let range = ranges.get(ranges.partition_point(|range| *range.end() < line));
+            range.is_none_or(|range| !range.contains(&line))
+        };
+        let mut records = self.checked_records()?;
+        let mut rows = FileRows::read(&mut records, producer.clone(), &has_id).await?;
+        if records.problems.count() > 0 || records.stopped.is_some() {
+            outcome.withhold(records.problems, records.stopped);
+            return Ok(());
+        }
+        rows.line_producers = numbered_parts.iter().map(|part| part.passes[0].0.name.clone()).collect();
+        let source = blake3::keyed_hash(&mapping_key(self.options).unwrap_or_default(), whole.as_str().as_bytes());
+        let counted = rows.check(&self.input.name, source, self.arguments.partial).await?;
+
+        self.send_parts(sender, parts, outcome).await?;
+        sender.send(self.reader(self.options)?, (producer, Identity::DerivedIds(&rows.ids)), outcome).await?;
+        rows.store_marks(source, counted, outcome.problems.count() > 0).await
+    }
+
+    /// Opens the producers of the input, which is called `whole`. Each file of an unnamed folder has its own, so that it
+    /// is recognised however the folder grows.
+    async fn open_parts(
+        &self,
+        lines: &FileLines<'_>,
+        (whole, is_numbered): (ProducerId, &(dyn Fn(&ProducerId) -> bool + Sync)),
+        outcome: &mut PushOutcome,
+    ) -> Result<Vec<Part<'p>>, Error> {
+        let mut files = vec![(None, whole)];
+        if self.arguments.producer.is_none() && !self.input.files().is_empty() {
+            files.clear();
+            for file in self.input.files().iter().filter(|file| file.rows > 0) {
+                files.push((Some(file), content_producer(file.digest)?));
+            }
+        }
+        let mut parts = Vec::new();
+        for (file, name) in files {
+            let last_numbered = if is_numbered(&name) { u64::MAX } else { 0 };
+            outcome.producer = name.clone();
+            parts.push(Part { file, passes: self.open_producers(lines, name, outcome).await?, last_numbered });
+        }
+        Ok(parts)
+    }
+
+    /// Stores the marks of all parts, and sends the lines that are identified by number.
+    async fn send_parts(
+        &self,
+        sender: &mut FileSender<'_>,
+        parts: Vec<Part<'_>>,
+        outcome: &mut PushOutcome,
+    ) -> Result<(), Error> {
+        for Part { file, passes, last_numbered: last } in parts {
+            let rows = file.filter(|_| last > 0).map(|file| self.input.rows_of(file)).transpose()?;
+            let push = Push { input: rows.as_ref().unwrap_or(self.input), ..*self };
+            outcome.problems.lines_before = file.map_or(0, |file| file.rows_before);
+            for (producer, options) in passes {
+                producer.store_mark(self.client).await?;
+                if let Some(options) = options.filter(|_| last > 0) {
+                    let identity = Identity::Lines { epoch: producer.epoch, last };
+                    sender.send(push.reader(&options)?, (producer.name, identity), outcome).await?;
+                }
+            }
+        }
+        outcome.problems.lines_before = 0;
         Ok(())
     }
 
@@ -280,20 +360,5 @@ impl<'p> Push<'p> {
             outcome.problems.add(*line, LINE_CHANGED, &detail);
         }
         Ok(opened)
-    }
-
-    async fn send_lines(
-        &self,
-        sender: &mut FileSender<'_>,
-        passes: Vec<Pass>,
-        outcome: &mut PushOutcome,
-    ) -> Result<(), Error> {
-        for (producer, options) in passes {
-            producer.store_mark(self.client).await?;
-            if let Some(options) = options {
-                sender.send(self.reader(&options)?, (producer.name, Some(producer.epoch)), outcome).await?;
-            }
-        }
-        Ok(())
     }
 }

@@ -38,11 +38,11 @@ pub struct PushArguments {
     #[command(flatten)]
     pub table: TableOptions,
     /// Name of the sender (producer). Record IDs are deduplicated separately for each producer and customer. Defaults
-    /// to `usage-push` for records with IDs. For an append-only file that is deduplicated by line number, use the same
-    /// name on every push so that only new lines are counted
+    /// to `usage-push` for records with IDs. A named file without IDs is a source of its own that can only be appended
+    /// to, and is deduplicated by line number
     #[arg(long, value_name = "NAME")]
     pub producer: Option<ProducerId>,
-    /// Deduplicate by line number instead of ID. If you edit the file, all its records are counted again
+    /// Deduplicate by line number instead of ID or content. If you edit the file, all its records are counted again
     #[arg(long)]
     pub by_line: bool,
     /// Treat the rows as totals, which replace the totals that this producer restated earlier for the same series and
@@ -53,6 +53,10 @@ pub struct PushArguments {
     /// usage in the file
     #[arg(long, value_name = "TIME", requires = "restate", value_parser = time_or_now)]
     pub as_of: Option<Timestamp>,
+    /// The file has only a part of its source's rows. Earlier rows or totals that it lacks have not changed or moved,
+    /// and stay counted. For files without IDs and for --restate
+    #[arg(long, conflicts_with = "by_line")]
+    pub partial: bool,
     /// Check the file and show the first records as they would be counted, without counting anything
     #[arg(long)]
     pub dry_run: bool,

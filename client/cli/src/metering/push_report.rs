@@ -21,7 +21,7 @@ use crate::output::Out;
 struct PushReport {
     file: String,
     producer: String,
-    /// id, line or period.
+    /// id, content, line or period.
     known_by: &'static str,
     /// Present if records are known by their lines.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,6 +89,7 @@ impl PushOutcome {
                 producer: producer.to_string(),
                 known_by: match known_by {
                     KnownBy::Id => "id",
+                    KnownBy::Content => "content",
                     KnownBy::Line => "line",
                     KnownBy::Period => "period",
                 },
@@ -131,6 +132,10 @@ impl PushOutcome {
         if broken.and_then(Error::reason) == Some(Reason::ProducerKind) {
             return Some("push the file with a different --producer name");
         }
+        // These rejections name their own next step.
+        if matches!(broken.and_then(Error::reason), Some(Reason::ProducerMismatch | Reason::VersionConflict)) {
+            return None;
+        }
         if broken.is_some_and(|error| !error.retryable()) {
             return Some("fix that error and push the same file again; records that were already counted are skipped");
         }
@@ -152,6 +157,9 @@ impl PushOutcome {
                 "ID_TOO_OLD: these records are too old for the cluster to check whether they were already counted. If they \
              were not counted, copy them to a separate file and push it once with --by-line",
             );
+        }
+        if self.known_by == KnownBy::Content && self.totals.refused > 0 {
+            return Some("fix the rejected lines or their cause, and push the file again; counted records are skipped");
         }
         self.stopped
             .is_some()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_intake::moved_totals;
 use reckoner_intake::totals::TotalList;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
@@ -11,6 +12,7 @@ use reckoner_shard::machine::command::Verdict;
 
 use super::checked_records::{CheckedRecords, WINDOW};
 use super::file_marks::OpenProducer;
+use super::push_arguments::PushArguments;
 use super::push_report::PushOutcome;
 
 /// Sends nothing unless every line is readable, because a total without one of its rows would be too low.
@@ -18,7 +20,7 @@ pub(super) async fn send(
     client: &Client,
     producer: OpenProducer,
     (mut records, is_archived): (CheckedRecords<'_>, bool),
-    as_of: Option<Timestamp>,
+    arguments: &PushArguments,
     settings: BatchSettings,
     outcome: &mut PushOutcome,
 ) -> Result<(), Error> {
@@ -36,7 +38,11 @@ pub(super) async fn send(
     }
 
     let now = Timestamp(jiff::Timestamp::now().as_second() * SECOND);
-    let (verdicts, _) = list.send(client, outcome.producer.clone(), list.as_of(as_of, now)?, settings).await?;
+    let as_of = list.as_of(arguments.as_of, now)?;
+    if !arguments.partial {
+        moved_totals::check(client, (&outcome.producer, as_of), list.totals(), &|_| true).await?;
+    }
+    let (verdicts, _) = list.send(client, outcome.producer.clone(), as_of, settings).await?;
     if verdicts.iter().any(|verdict| !matches!(verdict, Verdict::Refused(_))) {
         producer.store_mark(client).await?;
     }

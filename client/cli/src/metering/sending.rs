@@ -16,6 +16,7 @@ use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
+use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::MaybeText;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::machine::command::Verdict;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 use super::checked_records::WINDOW;
 use super::problems::{Problems, UNREADABLE};
 use super::push_report::PushOutcome;
+use super::row_ids::RowId;
 use super::survey::lacks_meter;
 
 /// The problems and pending lines of a running push.
@@ -91,10 +93,28 @@ pub(super) struct FileSender<'c> {
 /// A row that is a record. One that fails its checks goes to the batcher too, which reports it as rejected.
 type CheckedRow = MaybeText<Result<BufferedRecord, Box<UsageRecord>>>;
 
-fn check_row(buffer: &mut RecordBuffer, written: RowTexts<'_>, is_archived: bool) -> Result<CheckedRow, String> {
+/// The records that one pass over a file sends, and what identifies them.
+#[derive(Clone, Copy)]
+pub(super) enum Identity<'i> {
+    /// All records, by the ids that they have.
+    OwnIds,
+    /// The records that have an id in this list, which has an entry for each record of the file.
+    DerivedIds(&'i [Option<RowId>]),
+    /// The records up to the line `last`, by their lines.
+    Lines { epoch: u64, last: u64 },
+}
+
+fn check_row(
+    buffer: &mut RecordBuffer,
+    written: RowTexts<'_>,
+    derived_id: Option<RowId>,
+    is_archived: bool,
+) -> Result<CheckedRow, String> {
+    let derived_id = derived_id.map(|id| id.to_string());
     let properties = buffer.add_properties(if is_archived { written.fields.properties } else { "" });
     let row = written.view().map_err(|refusal| refusal.detail)?;
     Ok(row.map(|view| {
+        let view = RecordView { id: derived_id.as_deref().unwrap_or(view.id), ..view };
         let mut record = buffer.add(&view).map_err(|_| Box::new(view.to_record()))?;
         record.properties = properties;
         Ok(record)
@@ -102,11 +122,11 @@ fn check_row(buffer: &mut RecordBuffer, written: RowTexts<'_>, is_archived: bool
 }
 
 impl FileSender<'_> {
-    /// Waits for all verdicts. With an epoch, records are identified by their lines.
+    /// Waits for all verdicts.
     pub async fn send(
         &mut self,
         reader: UsageReader,
-        (producer, epoch): (ProducerId, Option<u64>),
+        (producer, identity): (ProducerId, Identity<'_>),
         outcome: &mut PushOutcome,
     ) -> Result<(), Error> {
         let told = Arc::new(Mutex::new(LineEvent { problems: Problems::new(0), lines: Lines::default() }));
@@ -116,13 +136,13 @@ impl FileSender<'_> {
             shared.lock().answered(answered);
         };
         let (client, settings) = (self.client.clone(), self.settings.clone());
-        let batcher = match epoch {
-            Some(epoch) => Batcher::sequenced(client, producer, epoch, settings, sink).await?,
-            None => Batcher::by_id(client, producer, settings, sink).await?,
+        let batcher = match identity {
+            Identity::Lines { epoch, .. } => Batcher::sequenced(client, producer, epoch, settings, sink).await?,
+            Identity::OwnIds | Identity::DerivedIds(_) => Batcher::by_id(client, producer, settings, sink).await?,
         };
 
         std::mem::swap(&mut told.lock().problems, &mut outcome.problems);
-        let fed = self.feed(&batcher, reader, epoch.is_some(), &told, outcome).await;
+        let fed = self.feed(&batcher, reader, identity, &told, outcome).await;
         // The records before a cut-off end or a failure get their verdicts before that is reported.
         let flushed = batcher.flush().await.map(drop);
         std::mem::swap(&mut told.lock().problems, &mut outcome.problems);
@@ -137,18 +157,25 @@ impl FileSender<'_> {
         &mut self,
         batcher: &Batcher,
         mut reader: UsageReader,
-        is_by_line: bool,
+        identity: Identity<'_>,
         told: &Mutex<LineEvent>,
         outcome: &mut PushOutcome,
     ) -> Result<(), Error> {
-        let client = self.client;
+        let (client, is_by_line, mut position) = (self.client, matches!(identity, Identity::Lines { .. }), 0);
         let (mut buffer, mut feeder) = (RecordBuffer::default(), Feeder::new(client, batcher));
         let mut window: Vec<Row<CheckedRow>> = Vec::with_capacity(WINDOW);
         loop {
             buffer.clear_ids();
             while window.len() < WINDOW {
-                match reader.read_texts(|written| check_row(&mut buffer, written, self.is_archived)) {
-                    Some(Ok(row)) => window.push(row),
+                let id =
+                    if let Identity::DerivedIds(ids) = identity { ids.get(position).copied().flatten() } else { None };
+                position += 1;
+                match reader.read_texts(|written| check_row(&mut buffer, written, id, self.is_archived)) {
+                    Some(Ok(row)) => match identity {
+                        Identity::DerivedIds(_) if id.is_none() => (),
+                        Identity::Lines { last, .. } if row.line > last => (),
+                        _ => window.push(row),
+                    },
                     Some(Err(error)) => outcome.stopped = Some(error),
                     None => break,
                 }

@@ -1,5 +1,5 @@
-//! Reads a usage file once before anything is sent. It finds out whether the records have ids and, if they are
-//! identified by line number, whether all lines are valid. Its memory does not grow with the file.
+//! Reads a usage file once before anything is sent. It finds out whether the records have ids and, if they have
+//! none, whether all lines are valid. Its memory does not grow with the file.
 
 use reckoner_files::usage::UsageReader;
 use reckoner_sdk::client::Client;
@@ -20,6 +20,8 @@ const LINES_NAMED: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KnownBy {
     Id,
+    /// By ids that are derived from the records' fields.
+    Content,
     Line,
     /// By series and period, as restated totals.
     Period,
@@ -30,8 +32,8 @@ pub enum KnownBy {
 pub struct Survey {
     pub known_by: KnownBy,
     pub records: u64,
-    /// Lines that have to be repaired before the first is sent: a repaired file is a new one, which would count again
-    /// as a whole. Empty where records are known by their ids.
+    /// Lines that have to be repaired before the first is sent, because a repair can change what identifies the other
+    /// lines. Empty where records are known by their ids.
     pub problems: Problems,
     /// Why the file could not be read to its end, in the same case.
     pub stopped: Option<Error>,

@@ -192,7 +192,7 @@ fn write_originals(originals: &Originals, folder: &Path) -> Result<(), Error> {
         std::fs::create_dir_all(folder)?;
         let mut file = tempfile::NamedTempFile::new_in(folder)?;
         std::io::Write::write_all(&mut file, &serde_json::to_vec_pretty(originals)?)?;
-        file.as_file().set_permissions(Permissions::from_mode(0o444))?;
+        file.as_file().set_permissions(Permissions::from_mode(0o400))?;
         file.as_file().sync_all()?;
         file.persist(&path).map(drop).map_err(|error| error.error)
     };

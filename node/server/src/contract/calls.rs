@@ -54,7 +54,7 @@ impl Call {
     /// Whether the HTTP API can store its reply under an idempotency key.
     pub(crate) fn stores_replies(&self) -> bool {
         let is_change = self.rule.as_ref().is_some_and(|rule| rule.audited) || self.name == "Usage.OpenProducer";
-        is_change && !self.method.is_server_streaming() && self.routes.iter().any(|route| route.verb == "POST")
+        is_change && self.routes.iter().any(|route| route.verb == "POST")
     }
 
     /// Whether some path of this call names the field: then it is no parameter of the others.
@@ -129,7 +129,7 @@ mod tests {
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
                          SummaryPart EffectPart BillsPart Calendars Settings AgeingPart OpenInvoicesPart RevenuePart \
                          LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage \
-                         Authorize PauseJobs BooksPart ShowSettlement";
+                         Authorize PauseJobs BooksPart ShowSettlement FindIds TotalsPart FilesPart";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());

@@ -29,7 +29,7 @@ use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
 const TABLE: [(&str, Confinement, &str); 68] = [
-    ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
+    ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer Usage.FindIds Reports.TotalsPart Reports.FilesPart"),
     ("P", Open, "Usage.PushRows Authorizations.Authorize Authorizations.Release"),
     ("PRBOA", Open, "Usage.Resolve Usage.Calendars Usage.Settings TestClock.Show"),
     ("PRBOA", Closed, "Usage.ListRefusals"),

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_intake::moved_totals;
 use reckoner_intake::records::Records;
 use reckoner_intake::totals::TotalList;
 use reckoner_sdk::batch::buffer::RecordBuffer;
 use reckoner_sdk::batch::gather::BatchSettings;
-use reckoner_sdk::proto::Position;
+use reckoner_sdk::proto::{Position, RestatedSeries, UsageRow};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{Period, Timestamp};
@@ -55,7 +56,7 @@ pub async fn push(
 pub async fn restate(
     context: &Arc<Context>,
     caller: &Caller,
-    (producer, as_of): (&str, Option<Timestamp>),
+    (producer, as_of, is_partial): (&str, Option<Timestamp>, bool),
     mut rows: Vec<Row>,
     bytes: usize,
 ) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
@@ -73,7 +74,16 @@ pub async fn restate(
     let add = |row: Row| row.record.and_then(|record| list.add_with_properties(record, row.properties));
     let places: Vec<_> = rows.into_iter().map(add).collect();
     let as_of = list.as_of(as_of, context.clock.now()).map_err(ApiError::of_client)?;
-    let sent = list.send(&context.client, rows::producer_in(producer)?, as_of, BatchSettings::default()).await;
+    let producer = rows::producer_in(producer)?;
+    if !is_partial {
+        let may_see = |series: &RestatedSeries| {
+            let may_send = |row: &UsageRow| caller.check_service(&row.service, &row.usage_type).is_ok();
+            caller.may_see(&series.customer) && series.row.as_ref().map_or(!caller.is_sellers(), may_send)
+        };
+        let checked = moved_totals::check(&context.client, (&producer, as_of), list.totals(), &may_see).await;
+        checked.map_err(ApiError::of_client)?;
+    }
+    let sent = list.send(&context.client, producer, as_of, BatchSettings::default()).await;
     let (verdicts, positions) = sent.map_err(ApiError::of_client)?;
     Ok((places.into_iter().map(|at| at.map_or_else(Verdict::Refused, |at| verdicts[at].clone())).collect(), positions))
 }

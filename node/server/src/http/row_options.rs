@@ -5,7 +5,7 @@ use reckoner_files::table::options::{encoding_named, separator_named};
 use reckoner_files::table::times::zone_named;
 use reckoner_shard::base::time::Timestamp;
 
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     "column",
     "set",
     "quantity",
@@ -17,6 +17,7 @@ pub const NAMES: [&str; 12] = [
     "encoding",
     "sheet",
     "restate",
+    "partial",
     "as_of",
 ];
 
@@ -27,6 +28,7 @@ const MAPPINGS_MAX: usize = 64;
 pub struct RowOptions {
     pub read: ReadOptions,
     pub restate: bool,
+    pub partial: bool,
     pub as_of: Option<Timestamp>,
 }
 
@@ -51,6 +53,7 @@ impl RowOptions {
             "encoding" => read.table.encoding = Some(encoding_named(value)?),
             "sheet" => read.table.sheet = Some(value.to_owned()),
             "restate" => self.restate = flag()?,
+            "partial" => self.partial = flag()?,
             _ => self.as_of = Some(value.parse::<Timestamp>().map_err(|bad| bad.to_string())?),
         }
         Ok(())

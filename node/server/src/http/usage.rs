@@ -72,6 +72,7 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
             Err(ApiError::invalid("restated totals have no sequence numbers; remove `epoch` and `sequence`").into())
         }
         (_, false) if options.rows.as_of.is_some() => Err(ApiError::invalid("`as_of` requires `restate=true`").into()),
+        (_, false) if options.rows.partial => Err(ApiError::invalid("`partial` requires `restate=true`").into()),
         (None, false) => sender.by_id(parts, options, &raw).await,
         (first, _) => sender.without_ids(parts, options, &raw, envelope.epoch.zip(first)).await,
     }
@@ -201,7 +202,10 @@ impl Sender<'_> {
         let Sender { context, caller, producer, bytes } = *self;
         let (verdicts, positions) = match numbering {
             Some((epoch, _)) => usage::push(context, caller, (producer, Some(epoch)), rows, bytes).await?,
-            None => usage::restate(context, caller, (producer, options.rows.as_of), rows, bytes).await?,
+            None => {
+                usage::restate(context, caller, (producer, options.rows.as_of, options.rows.partial), rows, bytes)
+                    .await?
+            }
         };
         Ok(options.respond(parts, &labels, &verdicts, &positions))
     }

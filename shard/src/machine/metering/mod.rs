@@ -17,6 +17,7 @@ pub(super) mod load;
 mod meter_history;
 pub(super) mod meter_row;
 pub(super) mod proceeds;
+pub mod producer_history;
 pub mod producers;
 mod read_ahead;
 pub(super) mod record;

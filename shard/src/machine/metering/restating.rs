@@ -14,7 +14,7 @@ use crate::usage::ids::producer_hash;
 use crate::usage::last_totals::{LAST_TOTALS_MAX, LastTotal, TotalKey};
 
 /// Closed cycles whose totals can still be restated. One more is kept, because a cancelled close reopens a cycle.
-const CLOSED_CYCLES_RESTATED: u32 = 2;
+pub(super) const CLOSED_CYCLES_RESTATED: u32 = 2;
 
 /// Old totals that one record removes. This bounds the work of a batch, and still outpaces new totals.
 const FORGOTTEN_PER_RECORD: usize = 16;

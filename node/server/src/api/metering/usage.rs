@@ -10,9 +10,9 @@ use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::push_reply::Result as Pushed;
 use reckoner_sdk::proto::rpc::usage::Usage;
 use reckoner_sdk::proto::{
-    CalendarsReply, CalendarsRequest, FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply,
-    OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest,
-    UsageSettingsReply, UsageSettingsRequest,
+    CalendarsReply, CalendarsRequest, FileMark, FindIdsReply, FindIdsRequest, ListRefusalsReply, ListRefusalsRequest,
+    OpenProducerReply, OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest, ResolveReply,
+    ResolveRequest, UsageSettingsReply, UsageSettingsRequest,
 };
 use reckoner_sdk::wire::usage::RowVerdicts;
 use reckoner_shard::base::id::{ProducerId, ShardId};
@@ -22,9 +22,10 @@ use reckoner_shard::usage::segment::Batch;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-use super::refusals;
+use super::{id_lookup, refusals};
 use crate::api::customers::accounts::AccountReader;
 use crate::api::wire;
+use crate::apply::upgrade::cluster_version;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller, CallerKind};
 use crate::gate::usage;
@@ -42,6 +43,9 @@ const BATCHES_IN_FLIGHT: usize = 16;
 
 /// Usage must flow while the metadata group is down, so a producer then gets the settings that this node knows.
 const SETTINGS_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Nodes that support this machine version answer the calls that read what a producer has sent.
+const PRODUCER_HISTORY_SINCE: u32 = 4;
 
 /// The service of usage.
 pub struct UsageService(pub Arc<Context>);
@@ -160,7 +164,14 @@ impl Usage for UsageService {
 
     async fn settings(&self, _: Request<UsageSettingsRequest>) -> Result<Response<UsageSettingsReply>, Status> {
         let _ = tokio::time::timeout(SETTINGS_PATIENCE, calls::latest_map(&self.0)).await;
-        Ok(Response::new(UsageSettingsReply { keeps_properties: properties::are_kept(&self.0) }))
+        let has_producer_history = self.0.shards.highest_machine() >= PRODUCER_HISTORY_SINCE
+            || cluster_version(&self.0).await >= PRODUCER_HISTORY_SINCE;
+        Ok(Response::new(UsageSettingsReply { keeps_properties: properties::are_kept(&self.0), has_producer_history }))
+    }
+
+    async fn find_ids(&self, request: Request<FindIdsRequest>) -> Result<Response<FindIdsReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(id_lookup::find(&self.0, &caller, request).await?))
     }
 
     async fn calendars(&self, request: Request<CalendarsRequest>) -> Result<Response<CalendarsReply>, Status> {

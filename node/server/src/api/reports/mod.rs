@@ -6,6 +6,7 @@ mod dry_run;
 mod effect_part;
 mod effect_totals;
 mod open_invoices;
+mod producer_history;
 pub mod receivables;
 mod revenue;
 pub mod service;

@@ -10,15 +10,15 @@ use futures::{StreamExt as _, stream};
 use reckoner_sdk::client::{Client, ReportParts};
 use reckoner_sdk::proto::rpc::reports::Reports;
 use reckoner_sdk::proto::{
-    BillsPartReply, BillsPartRequest, CycleSummary, EffectPartRequest, EffectSummary, SummaryPartRequest,
-    SummaryRequest, TotalEffectRequest,
+    BillsPartReply, BillsPartRequest, CycleSummary, EffectPartRequest, EffectSummary, FilesPartReply, FilesPartRequest,
+    SummaryPartRequest, SummaryRequest, TotalEffectRequest, TotalsPartReply, TotalsPartRequest,
 };
 use reckoner_shard::placement::SLOTS;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::slots::top_in;
-use super::{bills_part, effect_part, effect_totals, summary_part, summary_totals};
+use super::{bills_part, effect_part, effect_totals, producer_history, summary_part, summary_totals};
 use crate::api::invoicing::overview::proposal_in;
 use crate::api::wire;
 use crate::base::error::ApiError;
@@ -94,5 +94,15 @@ impl Reports for ReportsService {
     async fn bills_part(&self, request: Request<BillsPartRequest>) -> Result<Response<BillsPartReply>, Status> {
         let (caller, request) = caller::split(request)?;
         Ok(Response::new(bills_part::read(&self.0, caller, request).await?))
+    }
+
+    async fn totals_part(&self, request: Request<TotalsPartRequest>) -> Result<Response<TotalsPartReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(producer_history::totals(&self.0, &caller, request).await?))
+    }
+
+    async fn files_part(&self, request: Request<FilesPartRequest>) -> Result<Response<FilesPartReply>, Status> {
+        let (_, request) = caller::split(request)?;
+        Ok(Response::new(producer_history::files(&self.0, request).await?))
     }
 }

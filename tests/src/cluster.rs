@@ -24,10 +24,12 @@ use reckoner_server::base::injected_bug::InjectedBug;
 use reckoner_server::base::net::Listener;
 use reckoner_server::base::tls;
 use reckoner_server::node::Node;
+use reckoner_server::peers::calls;
 use reckoner_server::routing::context::Context;
 use reckoner_server::start::environment::{Environment, transport};
 use reckoner_server::start::joining;
 use reckoner_server::store::blobs::MemoryBlobs;
+use reckoner_server::tables::command::{BackupSeries, Command};
 use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::invoicing::contents::ContentId;
@@ -164,6 +166,8 @@ pub struct Machine {
     starts: Arc<Mutex<u64>>,
     /// The parts of the node while it runs.
     running: Arc<Mutex<Option<Arc<Context>>>>,
+    /// The highest number of a backup that the metadata group has acknowledged to this node.
+    pub(crate) last_backup: Arc<Mutex<u64>>,
 }
 
 /// What a machine keeps that comes to the cluster later.
@@ -202,8 +206,8 @@ impl Machine {
             std::fs::write(folder.path().join("ticket"), ticket).expect("a ticket is written");
             Arc::new(LateMachine { switched_on: Mutex::new(false), folder, identity: Mutex::new(None) })
         });
-        let (blobs, starts) = (Arc::default(), Arc::default());
-        Self { number, victim, bills, spoilt, blobs, ahead, settings, joining, starts, running }
+        let (blobs, starts, last_backup) = Default::default();
+        Self { number, victim, bills, spoilt, blobs, ahead, settings, joining, starts, running, last_backup }
     }
 
     /// Lets a machine start that joins.
@@ -260,6 +264,9 @@ impl Machine {
         match self.start().await {
             Ok(node) => {
                 *self.running.lock() = Some(node.context().clone());
+                if self.settings.bug.is_none() && self.settings.seed.is_multiple_of(3) {
+                    tokio::spawn(number_backups(node.context().clone(), self.last_backup.clone()));
+                }
                 let reason = node.failed().await;
                 tracing::info!(node = self.number, reason, "the node gave up");
             }
@@ -385,6 +392,21 @@ impl Machine {
             *may_be_old.lock() = false;
         });
         Ok(node)
+    }
+}
+
+/// Numbers some backups as the schedule does, which cannot run here because it needs a real file system.
+async fn number_backups(context: Arc<Context>, last_backup: Arc<Mutex<u64>>) {
+    for _ in 0..5 {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        if !context.meta.leads() || calls::latest_map(&context).await.is_err() {
+            continue;
+        }
+        let number = context.meta.state().backup_series().map_or(0, |series| series.number) + 1;
+        let series = BackupSeries { number, ..BackupSeries::default() };
+        if context.meta.propose(Command::SetBackupSeries(series)).await.is_ok() {
+            *last_backup.lock() = number;
+        }
     }
 }
 

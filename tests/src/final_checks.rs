@@ -55,6 +55,7 @@ pub async fn verify(world: World) -> turmoil::Result {
     }
     verify_replicas(&world).await;
     verify_snapshots(&world).await;
+    verify_backup_series(&world);
     verify_id_runs(&world).await;
     for machine in &world.machines {
         let Some(context) = machine.context() else { continue };
@@ -230,6 +231,17 @@ pub(crate) fn millionths(decimal: &str) -> Option<i128> {
     let kept = fraction.trim_end_matches('0');
     let fraction: i128 = format!("{kept:0<6}").parse().ok()?;
     (kept.len() <= 6).then_some(whole.parse::<i128>().ok()? * 1_000_000 + fraction)
+}
+
+/// A forgotten number would make the cluster take its own backup for that of a copy.
+fn verify_backup_series(world: &World) {
+    let acknowledged = world.machines.iter().map(|machine| *machine.last_backup.lock()).max();
+    let numbers =
+        world.machines.iter().filter_map(|machine| Some(machine.context()?.meta.state().backup_series()?.number));
+    let stored = numbers.max().unwrap_or_default();
+    if Some(stored) < acknowledged {
+        world.violated(format!("the backup series is at {stored}, but {acknowledged:?} was acknowledged"));
+    }
 }
 
 /// Every group takes a snapshot of what it has applied before long, so that its log can be purged.

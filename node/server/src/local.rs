@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::clock::Clock;
 use crate::base::config::{Config, Member};
+use crate::base::datadir::Identity;
 use crate::base::datadir::{DataDir, DataDirError};
 use crate::base::net::Listener;
 use crate::node::{Node, StartError, listen};
@@ -93,6 +94,8 @@ pub struct LocalCluster {
     /// By id; the first of them founded the cluster, the others joined it.
     members: Vec<Member>,
     founders: usize,
+    /// The id that the founders get if their directories are new.
+    cluster: u128,
     nodes: Vec<Option<Node>>,
     folder: PathBuf,
     _temporary: Option<TempDir>,
@@ -117,8 +120,15 @@ impl LocalCluster {
             members.push(Member { id, address: Config::default().advertised(listener.address) });
             listeners.push(listener);
         }
-        let mut cluster =
-            LocalCluster { config, founders: members.len(), members, nodes: Vec::new(), folder, _temporary: temporary };
+        let mut cluster = LocalCluster {
+            config,
+            founders: members.len(),
+            cluster: rand::random(),
+            members,
+            nodes: Vec::new(),
+            folder,
+            _temporary: temporary,
+        };
         for (at, listener) in listeners.into_iter().enumerate() {
             let config = cluster.config_of(at);
             let data = cluster.directory(at)?;
@@ -144,10 +154,14 @@ impl LocalCluster {
     fn directory(&self, at: usize) -> Result<DataDir, DataDirError> {
         let id = self.members[at].id;
         let data = DataDir::open(&node_folder(&self.folder, id))?;
-        Ok(match &self.config.reads {
+        let data = match &self.config.reads {
             Some(newest) => data.reading(newest(id)),
             None => data,
-        })
+        };
+        if at < self.founders && data.identity()?.is_none() {
+            data.write_identity(&Identity::of_founder(self.cluster, &self.config_of(at), &self.members[at].address))?;
+        }
+        Ok(data)
     }
 
     fn config_of(&self, at: usize) -> Config {

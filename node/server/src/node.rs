@@ -24,7 +24,7 @@ use crate::api::server::{self, Server};
 use crate::apply::job::DOCUMENT_BYTES_MAX;
 use crate::base::admission::Admission;
 use crate::base::clock::SystemClock;
-use crate::base::config::{BadSetting, Config, SHARDS};
+use crate::base::config::{BadSetting, Config};
 use crate::base::counts::Counts;
 use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::base::disk::Disks;
@@ -53,7 +53,7 @@ use crate::routing::context::Context;
 use crate::routing::identity_check::{self, Fenced};
 use crate::start::environment::Environment;
 use crate::start::joining::{self, JoinError};
-use crate::start::test_node;
+use crate::start::{founding, test_node};
 use crate::store::bills::BillStore as _;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
@@ -117,9 +117,18 @@ impl Node {
         };
         let listener = listen(&config, &secret).await?;
         let own = config.advertised(listener.address);
-        let founders = config.founders(&own);
-        let founding = (config.members.len() > 1).then(|| (new_cluster(&config, &founders), config.own_id()));
-        identity_check::at_start(&config, &secret, &data, &own, listener.address, founding).await?;
+        let is_founding = config.members.len() > 1 && data.identity()?.is_none();
+        let cluster = if is_founding { founding::ask_members(&config, &secret).await? } else { None };
+        let founding = cluster.map(|cluster| (cluster, config.own_id()));
+        let later = identity_check::at_start(&config, &secret, &data, &own, listener.address, founding).await?;
+        if let Some((generation, identity)) = later.zip(data.identity()?) {
+            tracing::warn!("{}", identity_check::ROLLED_BACK);
+            data.doubt()?;
+            data.write_generations(&data.generations().into_iter().chain([(identity.node_id, generation)]).collect())?;
+        }
+        if let Some(cluster) = cluster {
+            data.write_identity(&Identity::of_founder(cluster, &config, &own))?;
+        }
         let with_clock = |environment| match test_clock {
             Some(clock) => Environment { clock: clock.clone(), test_clock: Some(clock), ..environment },
             None => environment,
@@ -352,10 +361,7 @@ pub async fn listen(config: &Config, secret: &Secret) -> Result<Listener, StartE
 fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &str) -> Result<Identity, StartError> {
     let bad = |setting, message: String| StartError::Setting(BadSetting { setting, message });
     let Some(known) = known else {
-        let mut founders = config.founders(address);
-        founders.sort_by_key(|member| member.id);
-        let shards = config.shards.unwrap_or(SHARDS);
-        let identity = Identity::new(new_cluster(config, &founders), config.own_id(), shards, founders);
+        let identity = Identity::of_founder(rand::random(), config, address);
         data.write_identity(&identity)?;
         return Ok(identity);
     };
@@ -383,22 +389,6 @@ fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &
         }
     }
     Ok(known)
-}
-
-/// A cluster's id: random for a node alone. Founding members start apart and must agree without talking, so theirs
-/// comes from what they have in common.
-fn new_cluster(config: &Config, founders: &[crate::base::config::Member]) -> u128 {
-    if config.members.is_empty() {
-        return rand::random();
-    }
-    let mut hasher = blake3::Hasher::new();
-    let founders: BTreeMap<u64, &crate::base::config::Member> =
-        founders.iter().map(|member| (member.id, member)).collect();
-    for member in founders.into_values() {
-        hasher.update(&member.id.to_be_bytes()).update(member.address.as_bytes()).update(&[0]);
-    }
-    let hash = hasher.finalize();
-    u128::from_be_bytes(hash.as_bytes()[..16].try_into().expect("sixteen of 32 bytes"))
 }
 
 fn host(config: &Config, identity: &Identity, cluster: u128, environment: &Environment) -> Host {
@@ -485,7 +475,7 @@ fn share(
         provider: provider_of(&config, meta.clone()).map_err(StartError::Setting)?,
         mailer: Mailer::of(&config).map_err(StartError::Setting)?,
         webhooks: Outbound::public(config.networks_of_webhooks().map_err(StartError::Setting)?),
-        backups: crate::store::backups::Backups::of(&config).map_err(StartError::Setting)?,
+        backups: crate::store::backups::Backups::of(&config, environment.may_be_old).map_err(StartError::Setting)?,
         usage_archive: crate::store::usage_archive::UsageArchive::new(environment.archive_connector),
         books_wake: Arc::default(),
         node: identity.node_id,
@@ -524,6 +514,8 @@ fn share(
         checks: AllChecks::default(),
         rebuild_queue: RebuildQueue::default(),
         lost_documents: Mutex::default(),
+        failing_actions: Default::default(),
+        generations: Default::default(),
         damaged_shards: Default::default(),
         unreadable_bills: Mutex::default(),
         outdated_nodes: Mutex::default(),

@@ -166,6 +166,13 @@ pub enum Feature {
     ProviderRules,
     /// The ledger has value dates, reports changed bills, and releases advances that a negative bill leaves.
     DatedLedger,
+
+    /// The metadata records how far the series of scheduled backups goes.
+    BackupSeries,
+    /// A hold keeps its account and its customer in place, and an event's id ends its holds on all meters.
+    BindingHolds,
+    /// An end without a date keeps today billable, erasure waits for all charges, and a deletion is dated.
+    CompleteOffboarding,
 }
 
 impl Feature {
@@ -178,6 +185,7 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
+            BackupSeries | BindingHolds | CompleteOffboarding => 4,
         }
     }
 }

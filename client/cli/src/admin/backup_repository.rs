@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Selects a backup in a folder or bucket.
 #[derive(Args, Clone, Debug, Default)]
 pub struct BackupChoice {
-    /// Id of a backup, as 'cluster backup list' shows it. Defaults to the newest backup at the location
+    /// Id of a backup, as 'cluster backup list' shows it. Defaults to the newest backup, unless the location has
+    /// backups of several clusters
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
     /// File of the cluster's `backup_key_file` setting, if the backup is encrypted
@@ -86,8 +87,10 @@ fn table(rows: &[BackupRow], out: &Out) {
 
 pub(super) async fn list(from: &str, out: &Out) -> Result<Exit, Error> {
     let repository = Repository::open(&Location::parse(from)?, BackupKeys::default())?;
-    let mut names = repository.backups().await?;
-    names.sort_by_key(|name| name.started);
+    let names = repository.backups().await?;
+    let mut series = Vec::from_iter(names.chunk_by(|a, b| a.series == b.series));
+    series.sort_by_key(|backups| backups[0].started);
+    let names = series.concat();
 
     let (mut rows, mut exit) = (Vec::new(), Exit::Ok);
     for (name, record) in names.iter().zip(repository.records(&names).await) {

@@ -125,6 +125,8 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
     }
     let exit = match reply.health.as_str() {
         "healthy" => Exit::Ok,
+        // A rolling upgrade waits for each node, and the cluster is degraded until the last one.
+        _ if reply.complete && wait.is_some_and(|nodes| is_stable(&reply, nodes)) => Exit::Ok,
         "unavailable" => Exit::Unavailable,
         _ => Exit::Degraded,
     };

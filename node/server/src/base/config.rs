@@ -35,6 +35,18 @@ pub struct Member {
     pub address: String,
 }
 
+impl Member {
+    /// Identifies a list of founders. Up to release 0.3.0, this was also their cluster's id.
+    pub fn fingerprint(founders: &[Member]) -> [u8; 16] {
+        let (mut founders, mut hasher) = (Vec::from_iter(founders), blake3::Hasher::new());
+        founders.sort_by_key(|member| member.id);
+        for member in founders {
+            hasher.update(&member.id.to_be_bytes()).update(member.address.as_bytes()).update(&[0]);
+        }
+        *hasher.finalize().as_bytes().first_chunk().expect("16 of 32 bytes")
+    }
+}
+
 /// All settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -3,8 +3,9 @@
 //! known to the stores.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, OpenOptions, Permissions, TryLockError};
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use reckoner_files::db8d293::SEE_UPGRADE_PAGE;
@@ -12,7 +13,7 @@ use reckoner_raft::formats::{self, Formats};
 use reckoner_raft::store::{ends, files};
 use serde::{Deserialize, Serialize};
 
-use super::config::Member;
+use super::config::{Config, Member, SHARDS};
 use super::db8d293;
 
 /// Says what was begun on the directory; while it is there, nobody serves from it.
@@ -23,6 +24,9 @@ const FINGERPRINT: &str = "place";
 
 /// Names the nodes of the cluster, as far as this one knew.
 const PEERS: &str = "peers.json";
+
+/// See [`super::generations`].
+const GENERATIONS: &str = "generations.json";
 
 /// Work that may be begun again where it did not end.
 pub const RECOVERY: &str = "a recovery";
@@ -50,6 +54,13 @@ impl Identity {
     /// An identity for a first start.
     pub fn new(cluster: u128, node_id: u64, shards: u32, members: Vec<Member>) -> Self {
         Self { format: formats::OLDEST_SERVED, cluster: format!("{cluster:032x}"), node_id, shards, members }
+    }
+
+    /// The identity of a node that founds a cluster, alone or with the other `members`.
+    pub fn of_founder(cluster: u128, config: &Config, address: &str) -> Self {
+        let mut founders = config.founders(address);
+        founders.sort_by_key(|member| member.id);
+        Self::new(cluster, config.own_id(), config.shards.unwrap_or(SHARDS), founders)
     }
 
     /// The cluster's id as a number.
@@ -87,6 +98,20 @@ fn mark(metadata: &std::fs::Metadata, only_copies_change_it: bool) -> String {
         false => "-".to_owned(),
     };
     format!("{} {born} {changed}", metadata.ino())
+}
+
+/// Closes a directory to other users. If it is a volume that belongs to someone else, its folders are closed instead.
+fn make_private(path: &Path) -> io::Result<()> {
+    let close = |folder: &Path| match std::fs::set_permissions(folder, Permissions::from_mode(0o700)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(false),
+        result => result.map(|()| true),
+    };
+    if !close(path)? {
+        for entry in std::fs::read_dir(path)? {
+            Some(entry?.path()).filter(|path| path.is_dir()).as_deref().map(close).transpose()?;
+        }
+    }
+    Ok(())
 }
 
 /// Why a data directory cannot be used.
@@ -177,6 +202,7 @@ impl DataDir {
         DataDir::check_release(path)?;
         let io = |source| DataDirError::of_disk(path.to_owned(), source);
         std::fs::create_dir_all(path).map_err(io)?;
+        make_private(path).map_err(io)?;
         let name = path.join("LOCK");
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(name).map_err(io)?;
         match lock.try_lock() {
@@ -292,6 +318,19 @@ impl DataDir {
     /// The disk's.
     pub fn write_others(&self, others: &[Member]) -> Result<(), DataDirError> {
         self.replace(PEERS, &serde_json::to_vec_pretty(others).expect("members are plain data"))
+    }
+
+    /// The generations of this directory and of the other nodes'. Without the file, this one looks older than it is,
+    /// which is safe.
+    pub fn generations(&self) -> BTreeMap<u64, u64> {
+        let bytes = std::fs::read(self.path.join(GENERATIONS)).unwrap_or_default();
+        serde_json::from_slice(&bytes).unwrap_or_default()
+    }
+
+    /// # Errors
+    /// The disk's.
+    pub fn write_generations(&self, generations: &BTreeMap<u64, u64>) -> Result<(), DataDirError> {
+        self.replace(GENERATIONS, &serde_json::to_vec(generations).expect("numbers are plain data"))
     }
 
     /// Whether the logs in the directory may lack what the node acknowledged: it was copied since a node last served

@@ -10,7 +10,9 @@ pub(crate) mod db8d293;
 pub mod disk;
 pub mod draws;
 pub mod error;
+pub mod failing_actions;
 pub mod fatal_error;
+pub mod generations;
 pub(crate) mod identity;
 #[doc(hidden)]
 #[doc(hidden)]

@@ -25,7 +25,9 @@ use crate::base::config::{Config, Member};
 use crate::base::counts::Counts;
 use crate::base::disk::Disks;
 use crate::base::draws::Draws;
+use crate::base::failing_actions::FailingActions;
 use crate::base::fatal_error::FatalError;
+use crate::base::generations::Generations;
 use crate::base::injected_bug::InjectedBug;
 use crate::base::refused_records::RefusalHistory;
 use crate::base::test_clock::TestClock;
@@ -113,6 +115,8 @@ pub struct Resources {
     pub rebuild_queue: RebuildQueue,
     /// Price lists whose documents no node that answers has.
     pub lost_documents: Mutex<Vec<String>>,
+    pub failing_actions: FailingActions,
+    pub generations: Generations,
     /// Why the bills on this node's disk cannot be read, if they cannot.
     pub unreadable_bills: Mutex<Option<String>>,
     /// Nodes whose program cannot read the format that this node writes, as of their last answer.

@@ -11,6 +11,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::{BooksCommand, PayerAction, SlotAction};
 use reckoner_shard::books::storage::page::{PageId, StoredPayments};
 use reckoner_shard::books::storage::payer_table::PayerKey;
+use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::state::SlotData;
 
@@ -21,18 +22,21 @@ use crate::peers::resources::Resources;
 /// An entry ends with the payer that takes it past so many payments and items, some 200 kB.
 const ENTRY_ROWS: usize = 2_048;
 
+pub(super) fn may_need_recall(outcome: &CommandOutcome) -> bool {
+    matches!(outcome, CommandOutcome::Refused(Refusal { reason: Reason::ResourceExhausted, .. }))
+}
+
 /// Repeats those of some commands that were refused for want of stored payments, once these are back.
-pub async fn repeat_refused(
+pub(super) async fn repeat_refused(
     resources: &Arc<Resources>,
     shard: &Shard,
     commands: &[Command],
     (mut outcomes, position): (Vec<CommandOutcome>, Position),
 ) -> Result<(Vec<CommandOutcome>, Position), Error> {
     let mut waiting: BTreeMap<Slot, Vec<(usize, &SlotAction)>> = BTreeMap::new();
-    for (at, pair) in commands.iter().zip(&outcomes).enumerate() {
-        if let (Command::Books(own), CommandOutcome::Refused(Refusal { reason: Reason::ResourceExhausted, .. })) = pair
-        {
-            waiting.entry(own.slot).or_default().push((at, &own.action));
+    for (at, (command, outcome)) in commands.iter().zip(&outcomes).enumerate() {
+        if let (Command::Books(books), true) = (command.unconditional(), may_need_recall(outcome)) {
+            waiting.entry(books.slot).or_default().push((at, &books.action));
         }
     }
 
@@ -56,7 +60,8 @@ pub async fn repeat_refused(
     }
 
     propose(shard, recalls).await?;
-    let (second, position) = shard.command(&again.iter().map(|at| commands[*at].clone()).collect::<Vec<_>>()).await?;
+    let repeated = Vec::from_iter(again.iter().map(|at| commands[*at].clone()));
+    let (second, position) = shard.command_once(&repeated, Proposer::Leader).await?;
     again.into_iter().zip(second).for_each(|(at, outcome)| outcomes[at] = outcome);
     Ok((outcomes, position))
 }
@@ -133,7 +138,7 @@ async fn propose(shard: &Shard, recalls: Vec<(usize, Command)>) -> Result<(), Er
         entry.push(recall);
         rows += own;
         if rows >= ENTRY_ROWS || recalls.peek().is_none() {
-            shard.command(&std::mem::take(&mut entry)).await?;
+            shard.command_once(&std::mem::take(&mut entry), Proposer::Leader).await?;
             rows = 0;
         }
     }

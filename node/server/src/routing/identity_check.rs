@@ -3,9 +3,9 @@
 //! against what it once acknowledged, or wait for ever. Others are asked before anything is opened, and again while
 //! nobody is heard. What the answer is, is read off the meta group's state in `api::internal`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,19 +13,25 @@ use futures::future::join_all;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::context::Context;
 use crate::base::config::{Config, Member};
 use crate::base::datadir::DataDir;
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{CheckIdentityReply, CheckIdentityRequest, HelloRequest};
+use crate::base::workers;
 
 /// How long a node may take to say what it knows; one that does not answer knows nothing.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Between two rounds of asking while nobody is heard.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A node reports a new generation of its data directory after so many rounds.
+const GENERATION_ROUNDS: u64 = 5;
+
+pub const ROLLED_BACK: &str = "the other nodes remember a later state of this data directory, so it was rolled back";
 
 /// What a node is to the one that is asked, as its reply carries it.
 pub const UNKNOWN: u32 = 0;
@@ -55,7 +61,7 @@ enum MembershipAnswer {
 }
 
 /// Asks whether the node may start from `data`, at `address`; it listens where it is `bound`. `founding` is the
-/// identity that a founder without one would take.
+/// identity that a founder without one would take. Returns the generation that the others remember, if it is later.
 ///
 /// # Errors
 /// Where another node says that it may not, or another process serves under its identity.
@@ -66,14 +72,14 @@ pub async fn at_start(
     address: &str,
     bound: SocketAddr,
     founding: Option<(u128, u64)>,
-) -> Result<(), Fenced> {
+) -> Result<Option<u64>, Fenced> {
     // What is wrong with the directory itself is told by whoever opens it.
-    let Ok(known) = data.identity() else { return Ok(()) };
+    let Ok(known) = data.identity() else { return Ok(None) };
     let own = match &known {
         Some(identity) => identity.cluster_id().ok().map(|cluster| (cluster, identity.node_id)),
         None => founding,
     };
-    let Some((cluster, node)) = own else { return Ok(()) };
+    let Some((cluster, node)) = own else { return Ok(None) };
 
     // The node may ask every address that it knows, including its own previous one.
     let met = data.others().unwrap_or_default().into_values();
@@ -83,7 +89,7 @@ pub async fn at_start(
     others.extend(before.clone());
     others.remove(address);
     let others: Vec<String> = others.into_iter().collect();
-    let Ok(client) = Client::lazy(&others, Credentials::Node(secret.clone()).into()) else { return Ok(()) };
+    let Ok(client) = Client::lazy(&others, Credentials::Node(secret.clone()).into()) else { return Ok(None) };
 
     // Whoever answers there is not this process, which does not serve yet: its settings were copied with the directory.
     if bound.to_string() != address {
@@ -95,42 +101,92 @@ pub async fn at_start(
     }
 
     // The cluster's membership decides. If nobody answers, the node may start.
-    match ask(&client, &others, cluster, node).await {
+    let stored = data.generations();
+    let (answer, generation) = ask(&client, &others, (cluster, node), &stored).await;
+    let later = (generation > stored.get(&node).copied().unwrap_or_default()).then_some(generation);
+    match answer {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { seen: true, .. } if known.is_none() => Err(Fenced(format!(
             "node {node} of cluster {cluster:032x} has run before, but its --data-dir is empty; a node that has lost \
              its data cannot rejoin with the same id; remove the node (reckoner cluster nodes remove {node} --apply), \
              then start it with --join"
         ))),
-        MembershipAnswer::Member { address: recorded, .. } if known.is_some() && recorded != address => {
-            refuse_duplicate(&client, &recorded, cluster, node, None).await
+        MembershipAnswer::Member { address: recorded, .. } => {
+            if known.is_some() && recorded != address {
+                refuse_duplicate(&client, &recorded, cluster, node, None).await?;
+            }
+            Ok(later)
         }
-        MembershipAnswer::Member { .. } | MembershipAnswer::Nothing => Ok(()),
+        MembershipAnswer::Nothing => Ok(later),
     }
 }
 
-/// Asks while the node has not been recognised, and whenever it knows no leader; ends the node where it is told that it
-/// does not belong to the cluster any more. Keeps in `data` who the others are.
+/// Asks while the node has not been recognised, whenever it knows no leader, and with each new generation. Ends the node
+/// if it no longer belongs to the cluster. Keeps in `data` who the others are, and their generations.
 pub async fn watch(context: Weak<Context>, data: Weak<DataDir>) {
-    let (mut is_known, mut written) = (false, Vec::new());
-    loop {
-        {
+    let (mut is_known, mut is_reported, mut written, mut next_generation) = (false, false, Vec::new(), 0);
+    let mut stored = data.upgrade().map(|data| data.generations()).unwrap_or_default();
+    for round in 0.. {
+        let rollback = {
             let Some(context) = context.upgrade() else { return };
             if context.stopping.is_cancelled() || context.fatal_error.reason().is_some() {
                 return;
             }
+            // A node that runs alone must not overtake the generation that the stopped ones remember.
+            let is_new_generation = is_reported && round >= next_generation;
+            if is_new_generation {
+                next_generation = round + GENERATION_ROUNDS;
+            }
             if let Some(data) = data.upgrade() {
                 remember(&context, &data, &mut written);
+                if let Err(why) = store_generations(&context, data, &mut stored, is_new_generation).await {
+                    return context.fatal_error.raise(&why);
+                }
             }
-            if !is_known || context.meta.leader().is_none() {
-                match look(&context).await {
-                    Ok(known) => is_known |= known,
+            let own = context.generations.of(context.node).max(stored.get(&context.node).copied().unwrap_or_default());
+            if !is_known || !is_reported || is_new_generation || context.meta.leader().is_none() {
+                let answer = tokio::select! {
+                    biased;
+                    answer = look(&context, &stored) => answer,
+                    () = context.generations.exceeds(context.node, own) => Ok(true),
+                };
+                match answer {
+                    Ok(known) => (is_known, is_reported) = (is_known || known, known),
                     Err(Fenced(why)) => return context.fatal_error.fence(&why),
                 }
             }
-        }
-        sleep(WATCH_INTERVAL).await;
+            context.generations.exceeds(context.node, own)
+        };
+        let _ = timeout(WATCH_INTERVAL, rollback).await;
     }
+}
+
+/// Brings the `stored` generations up to date. A node without peers has nobody to report to.
+///
+/// # Errors
+/// The directory turns out to be rolled back. The node must stop, because only a start puts its logs in doubt.
+async fn store_generations(
+    context: &Context,
+    data: Arc<DataDir>,
+    stored: &mut BTreeMap<u64, u64>,
+    raises_own: bool,
+) -> Result<(), String> {
+    if context.generations.of(context.node) > stored.get(&context.node).copied().unwrap_or_default()
+        && !data.may_be_old()
+    {
+        data.doubt().map_err(|error| error.to_string())?;
+        return Err(format!("{ROLLED_BACK}; start the node again, and it will catch up before it votes"));
+    }
+    context.generations.learn(stored.clone());
+    let mut all = context.generations.all();
+    *all.entry(context.node).or_default() += u64::from(raises_own);
+    if all != *stored && context.meta.state().nodes().count() != 1 {
+        match workers::run(context.workers.as_ref(), move || data.write_generations(&all).map(|()| all)).await {
+            Ok(Ok(all)) => *stored = all,
+            _ => tracing::debug!("could not store the generation of the data directory"),
+        }
+    }
+    Ok(())
 }
 
 fn remember(context: &Context, data: &DataDir, written: &mut Vec<Member>) {
@@ -147,14 +203,16 @@ fn remember(context: &Context, data: &DataDir, written: &mut Vec<Member>) {
     }
 }
 
-async fn look(context: &Context) -> Result<bool, Fenced> {
+async fn look(context: &Context, stored: &BTreeMap<u64, u64>) -> Result<bool, Fenced> {
     let state = context.meta.state();
     let nodes = state.nodes().map(|node| node.address.clone());
     let members = context.members.iter().map(|member| member.address.clone());
     let mut others: BTreeSet<String> = nodes.chain(members).chain(context.config.join.iter().cloned()).collect();
     others.remove(&context.address);
     let others: Vec<String> = others.into_iter().collect();
-    match ask(&context.client, &others, context.cluster, context.node).await {
+    let (answer, generation) = ask(&context.client, &others, (context.cluster, context.node), stored).await;
+    context.generations.learn([(context.node, generation)]);
+    match answer {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { address, .. } => {
             if address != context.address {
@@ -191,18 +249,23 @@ pub async fn refuse_duplicate(
     )))
 }
 
-async fn ask(client: &Client, addresses: &[String], cluster: u128, node: u64) -> MembershipAnswer {
-    let asked = addresses.iter().map(|address| ask_one(client, address, cluster, node));
-    join_all(asked).await.into_iter().max().unwrap_or(MembershipAnswer::Nothing)
-}
-
-async fn ask_one(client: &Client, address: &str, cluster: u128, node: u64) -> MembershipAnswer {
-    let Ok(stub) = client.routes().stub(address) else { return MembershipAnswer::Nothing };
-    let request = CheckIdentityRequest { cluster: Bytes::copy_from_slice(&cluster.to_be_bytes()), node };
-    match timeout(ASK_TIMEOUT, stub.unary(internal::CHECK_IDENTITY, request)).await {
-        Ok(Ok(reply)) => word(reply, address, cluster, node),
-        _ => MembershipAnswer::Nothing,
-    }
+/// The answer that counts most, and the highest generation that is remembered of the node.
+async fn ask(
+    client: &Client,
+    addresses: &[String],
+    (cluster, node): (u128, u64),
+    stored: &BTreeMap<u64, u64>,
+) -> (MembershipAnswer, u64) {
+    let generations = stored.clone().into_iter().collect();
+    let request = CheckIdentityRequest { cluster: Bytes::copy_from_slice(&cluster.to_be_bytes()), node, generations };
+    let ask_one = async |address: &String| {
+        let stub = client.routes().stub(address).ok()?;
+        let reply = timeout(ASK_TIMEOUT, stub.unary(internal::CHECK_IDENTITY, request.clone())).await.ok()?.ok()?;
+        Some((reply.generation, word(reply, address, cluster, node)))
+    };
+    let (generations, answers): (Vec<_>, Vec<_>) =
+        join_all(addresses.iter().map(ask_one)).await.into_iter().flatten().unzip();
+    (answers.into_iter().max().unwrap_or(MembershipAnswer::Nothing), generations.into_iter().max().unwrap_or_default())
 }
 
 fn word(reply: CheckIdentityReply, at: &str, cluster: u128, node: u64) -> MembershipAnswer {

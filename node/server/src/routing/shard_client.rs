@@ -25,7 +25,6 @@ use crate::base::internal::rpc::internal;
 use crate::base::internal::{ExecuteRequest, ReadIndexRequest};
 use crate::peers::calls::{CALL_TIMEOUT, READ_PATIENCE, channel};
 use crate::replica::actor::Read;
-use crate::replica::payment_recall;
 use crate::replica::shard::{Shard, outcomes_of};
 
 /// How long a command may look for its leader: an election and its retry.
@@ -161,10 +160,7 @@ async fn execute_once(
     let epoch = context.meta.state().epoch();
     let of_group = |error| ApiError::of_group(error, id.0, epoch);
     let leader = match context.shards.get(id) {
-        Some(shard) if shard.leads() => {
-            let done = shard.command(commands).await.map_err(of_group)?;
-            return payment_recall::repeat_refused(context, &shard, commands, done).await.map_err(of_group);
-        }
+        Some(shard) if shard.leads() => return shard.command(commands).await.map_err(of_group),
         Some(shard) => shard.leader().map(|(_, address)| address),
         // Nobody says here who leads: each of its nodes in turn.
         None => holder(context, id, attempt),

@@ -11,6 +11,8 @@ use crate::base::config::{BadSetting, Config};
 pub(crate) struct Backups {
     /// `None` if the cluster takes no backups by itself.
     pub location: Option<Location>,
+    /// The node has started on a copy of a data directory.
+    pub is_copy: bool,
     pub progress: Mutex<BackupProgress>,
     /// When this node last closed a cycle, unless it has asked for a backup since.
     pub closed_at: Mutex<Option<Instant>>,
@@ -27,7 +29,7 @@ pub(crate) struct BackupProgress {
 
 impl Backups {
     /// Checks the settings without contacting the store, whose failure must not keep a node from starting.
-    pub fn of(config: &Config) -> Result<Backups, BadSetting> {
+    pub fn of(config: &Config, is_copy: bool) -> Result<Backups, BadSetting> {
         let location = config.backup_to.as_deref().map(Location::parse).transpose();
         let location = location.map_err(|error| BadSetting { setting: "backup_to", message: error.to_string() })?;
         if let Some(Location::Folder(folder)) = &location
@@ -39,6 +41,6 @@ impl Backups {
         }
         BackupKeys::read(config.backup_key_file.as_deref())
             .map_err(|error| BadSetting { setting: "backup_key_file", message: error.to_string() })?;
-        Ok(Backups { location, progress: Mutex::default(), closed_at: Mutex::default() })
+        Ok(Backups { location, is_copy, progress: Mutex::default(), closed_at: Mutex::default() })
     }
 }

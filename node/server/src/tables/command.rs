@@ -213,6 +213,25 @@ pub struct Tables {
     pub withdrawn: Vec<CatalogueRow>,
     #[prost(message, optional, tag = "21")]
     pub usage_archive: Option<ArchiveSetting>,
+    #[prost(message, optional, tag = "22")]
+    pub backup_series: Option<BackupSeries>,
+}
+
+/// How far this cluster has taken its scheduled backups. It shows when the series is gone, or a copy of the cluster has
+/// added to it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct BackupSeries {
+    #[prost(string, tag = "1")]
+    pub location: String,
+    /// The number of the newest backup that was begun.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// Its folder at the location. The first series is named after the cluster's id.
+    #[prost(string, tag = "3")]
+    pub name: String,
+    /// When this was recorded, by the leader's system clock.
+    #[prost(int64, tag = "4")]
+    pub at_ns: i64,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -478,6 +497,9 @@ pub enum Command {
     /// From storage format 3 on.
     #[prost(message, tag = "25")]
     ReplaceArchiveSetting(Box<ReplaceArchiveSetting>),
+    /// From machine version 4 on.
+    #[prost(message, tag = "26")]
+    SetBackupSeries(BackupSeries),
 }
 
 /// One entry of the meta group's log.
@@ -485,7 +507,7 @@ pub enum Command {
 pub struct Entry {
     #[prost(
         oneof = "Command",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub command: Option<Command>,
 }

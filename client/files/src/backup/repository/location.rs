@@ -181,7 +181,8 @@ impl Bucket {
             .with_allow_http(true)
             .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
         if let Some(endpoint) = &self.endpoint {
-            builder = builder.with_endpoint(endpoint);
+            // This key outranks the library's plain endpoint, and AWS_ENDPOINT_URL_S3 may have set it.
+            builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
         }
         if let Some(region) = &self.region {
             builder = builder.with_region(region);

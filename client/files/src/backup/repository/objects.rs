@@ -30,27 +30,36 @@ impl Repository {
         Ok(Repository { location: location.clone(), store: location.connect()?, keys })
     }
 
-    /// Opens a repository for the backups of `cluster`. A folder is created, and a bucket has to exist.
+    /// Opens a repository for a series of backups. A bucket has to exist, and a folder is created for a new series.
     ///
     /// # Errors
-    /// As [`Repository::open`].
-    pub fn create(location: &Location, keys: BackupKeys, cluster: &str) -> Result<Repository, Error> {
+    /// As [`Repository::open`], or the folder of a series that has begun is gone.
+    pub fn for_series(location: &Location, keys: BackupKeys, series: &str, is_new: bool) -> Result<Repository, Error> {
         if let Location::Folder(folder) = location {
-            create_private_folder(&folder.join(cluster))?;
+            let folder = folder.join(series);
+            if is_new {
+                create_private_folder(&folder)?;
+            } else if !folder.is_dir() {
+                return Err(Error::invalid(format!(
+                    "the folder {} with this cluster's backups is missing; mount its volume on every node, or create \
+                     the folder to start again with a full backup",
+                    folder.display()
+                )));
+            }
         }
         Repository::open(location, keys)
     }
 
-    /// The complete backups of a cluster, oldest first.
+    /// The complete backups of a series, oldest first.
     ///
     /// # Errors
     /// The store's.
-    pub async fn backups_of(&self, cluster: &str) -> Result<Vec<BackupName>, Error> {
-        let objects = self.sizes(&format!("{cluster}/backups")).await?;
+    pub async fn backups_of(&self, series: &str) -> Result<Vec<BackupName>, Error> {
+        let objects = self.sizes(&format!("{series}/backups")).await?;
         Ok(BTreeSet::from_iter(objects.keys().filter_map(|path| BackupName::of_path(path))).into_iter().collect())
     }
 
-    /// The complete backups of all clusters, each cluster's oldest first.
+    /// The complete backups, series by series and oldest first.
     ///
     /// # Errors
     /// The store's, or there is no backup.
@@ -72,7 +81,7 @@ impl Repository {
     /// The backup with this id, or the newest one.
     ///
     /// # Errors
-    /// There is no such backup, or several clusters were backed up side by side.
+    /// There is no such backup, or the location has backups of several clusters.
     pub async fn find(&self, id: Option<&str>) -> Result<BackupName, Error> {
         let (all, location) = (self.backups().await?, &self.location);
         if let Some(id) = id {
@@ -80,20 +89,23 @@ impl Repository {
             return all.into_iter().rfind(|name| name.to_string() == id).ok_or_else(|| Error::invalid(missing()));
         }
 
-        // A restored cluster succeeds the original. Clusters that ran at the same time are a matter of choice.
-        let clusters = || all.chunk_by(|a, b| a.cluster == b.cluster);
-        let latest_start = clusters().map(|backups| backups[0].started).max();
-        let newest: Vec<_> =
-            clusters().filter_map(<[_]>::last).filter(|name| Some(name.started) >= latest_start).collect();
-        if let [only] = newest[..] {
-            return Ok(only.clone());
+        // The newest series may be that of a rehearsal, or of a cluster that started empty after losing its disk.
+        let series = Vec::from_iter(all.chunk_by(|a, b| a.series == b.series));
+        if let [[.., newest]] = series[..] {
+            return Ok(newest.clone());
         }
-        let choices: Vec<_> = newest.iter().map(|name| format!("{name} of {}", name.started)).collect();
+        let describe = |backups: &&[BackupName]| {
+            let (oldest, newest) = (&backups[0], &backups[backups.len() - 1]);
+            format!(
+                "{newest} of {} (in folder {}, with backups since {})",
+                newest.started, newest.series, oldest.started
+            )
+        };
         Err(Error::invalid(format!(
-            "{location} has backups of {} clusters that ran at the same time; choose a backup with \
-             --backup, such as one of the newest: {}",
-            newest.len(),
-            choices.join(", ")
+            "{location} has backups of {} clusters or copies of one; choose with --backup, or move the others' \
+             folders away. The newest of each are {}",
+            series.len(),
+            Vec::from_iter(series.iter().map(describe)).join(" and ")
         )))
     }
 
@@ -128,6 +140,11 @@ impl Repository {
         };
         let content = self.keys.open(path, &object).filter(|_| envelope::is_encrypted(&object) == is_encrypted);
         content.ok_or_else(|| self.damaged(path))
+    }
+
+    /// Fails if the store lists an object but does not return it, as for an archive storage class.
+    pub(super) async fn probe(&self, path: &str) -> Result<(), Error> {
+        self.store.get_range(&Path::from(path), 0..1).await.map(drop).map_err(|error| self.failed(&error))
     }
 
     /// Returns the size of the object.

@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-/// Digits of the cluster's id in a backup's id.
-const CLUSTER_DIGITS: usize = 8;
+/// Digits of the series' name in a backup's id.
+const SERIES_DIGITS: usize = 8;
 
 /// Identifies a backup. Its text form, such as `3f9a01c2-17`, is the id that people use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct BackupName {
-    pub cluster: String,
+    pub series: String,
     /// Counts from 1. Two backups can share a number if the leader changed while one of them ran.
     pub number: u64,
     /// In whole seconds.
@@ -27,19 +27,19 @@ pub struct BackupName {
 
 impl BackupName {
     pub(super) fn path(&self) -> String {
-        format!("{}/backups/{:08}-{}", self.cluster, self.number, self.started.strftime(TIME_FORMAT))
+        format!("{}/backups/{:08}-{}", self.series, self.number, self.started.strftime(TIME_FORMAT))
     }
 
     pub(super) fn of_path(path: &str) -> Option<BackupName> {
-        let (cluster, file) = path.split_once("/backups/")?;
+        let (series, file) = path.split_once("/backups/")?;
         let (number, time) = file.split_once('-')?;
         let started = Offset::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, time).ok()?).ok()?;
-        Some(BackupName { cluster: cluster.to_owned(), number: number.parse().ok()?, started })
+        Some(BackupName { series: series.to_owned(), number: number.parse().ok()?, started })
     }
 
     /// The path of an object that this backup or an earlier one uploaded.
     pub(super) fn data_path(&self, stem: &str, extension: &str) -> String {
-        format!("{}/data/{stem}.{extension}", self.cluster)
+        format!("{}/data/{stem}.{extension}", self.series)
     }
 
     pub(super) fn new_stem(&self) -> String {
@@ -49,7 +49,7 @@ impl BackupName {
 
 impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.CLUSTER_DIGITS$}-{}", self.cluster, self.number)
+        write!(f, "{:.SERIES_DIGITS$}-{}", self.series, self.number)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 
@@ -26,9 +26,13 @@ fn day(number: i64) -> Timestamp {
     Timestamp::from_second(1_700_000_000 + number * 86_400).unwrap()
 }
 
+fn days(count: i64) -> SignedDuration {
+    SignedDuration::from_hours(24 * count)
+}
+
 fn repository(folder: &Path, keys: &[u8]) -> Repository {
     let keys = BackupKeys(keys.iter().map(|key| [*key; 32]).collect());
-    Repository::create(&Location::Folder(folder.to_owned()), keys, CLUSTER).unwrap()
+    Repository::for_series(&Location::Folder(folder.to_owned()), keys, CLUSTER, true).unwrap()
 }
 
 /// Backs up one shard whose chunks and bills have these seeds.
@@ -99,7 +103,7 @@ async fn every_kept_backup_restores_while_old_ones_expire() {
         assert!(record.stored_bytes() < 1_100 * (4 * 40 + bills.len() as u64), "sparse packs are dropped");
         history.push((name, chunks.clone(), bills.clone()));
 
-        repository.expire(CLUSTER, day(today as i64 - 4)).await.unwrap();
+        repository.expire(CLUSTER, days(4)).await.unwrap();
         let kept = &history[history.len().saturating_sub(5)..];
         assert_eq!(repository.backups().await.unwrap(), Vec::from_iter(kept.iter().map(|backup| backup.0.clone())));
         for (name, chunks, bills) in kept {
@@ -108,7 +112,7 @@ async fn every_kept_backup_restores_while_old_ones_expire() {
     }
 
     // The newest backup stays, with nothing but its own objects.
-    repository.expire(CLUSTER, day(1_000)).await.unwrap();
+    repository.make_room(CLUSTER, day(1_000)).await.unwrap();
     let name = repository.find(None).await.unwrap();
     restore(&repository, &name, &chunks, &bills).await.unwrap();
     let packs = repository.record(&name).await.unwrap().packs.len();
@@ -159,21 +163,56 @@ async fn a_new_key_starts_a_full_backup_and_old_keys_still_decrypt() {
 }
 
 #[tokio::test]
-async fn the_newest_backup_is_that_of_the_successor_unless_two_clusters_overlap() {
+async fn a_backup_needs_the_key_and_the_packs_of_the_previous_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let failure = async |keys: &[u8]| {
+        let repository = repository(folder.path(), keys);
+        Upload::begin(&repository, CLUSTER, day(1)).await.err().map(|error| error.to_string()).unwrap_or_default()
+    };
+    back_up(&repository(folder.path(), &[1]), 0, &[1], &[2]).await;
+    assert_eq!(failure(&[1]).await, "");
+    for keys in [&[][..], &[2]] {
+        assert!(failure(keys).await.contains("lacks the key of backup 01234567-1"));
+    }
+
+    let pack = objects(folder.path(), "data").into_iter().find(|path| path.extension().unwrap() == "pack").unwrap();
+    let mut bytes = std::fs::read(&pack).unwrap();
+    bytes[500] ^= 1;
+    std::fs::write(&pack, bytes).unwrap();
+    assert!(failure(&[1]).await.contains(".pack, which cannot be read"));
+}
+
+#[tokio::test]
+async fn a_clock_that_jumps_expires_at_most_half_of_the_backups() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path(), &[]);
+    let oldest_after = async |on: &[i64]| {
+        for on in on {
+            back_up(&repository, *on, &[1], &[]).await;
+            repository.expire(CLUSTER, days(10)).await.unwrap();
+        }
+        repository.backups().await.unwrap()[0].started
+    };
+    assert_eq!(oldest_after(&Vec::from_iter(0..=12)).await, day(2));
+    assert_eq!(oldest_after(&[4_000, 4_000, 4_000]).await, day(7));
+    assert_eq!(oldest_after(&[13, 4_001, 13]).await, day(7));
+}
+
+#[tokio::test]
+async fn a_location_with_two_clusters_has_no_default_backup() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path(), &[]);
     for (cluster, number, on, expected) in [
         ("original", 1, 1, "original-1"),
         ("original", 2, 2, "original-2"),
-        ("copy", 1, 3, "copy-1"),
-        ("original", 3, 4, "2 clusters that ran at the same time"),
-        ("third", 1, 5, "third-1"),
+        ("empty", 1, 3, "backups of 2 clusters or copies of one; choose with --backup"),
     ] {
-        let name = BackupName { cluster: cluster.to_owned(), number, started: day(on) };
+        let name = BackupName { series: cluster.to_owned(), number, started: day(on) };
         repository.write(&name.path(), b"", &BackupKeys::default()).await.unwrap();
         let found = repository.find(None).await.map_or_else(|error| error.to_string(), |name| name.to_string());
         assert!(found.contains(expected), "{found}");
     }
+    assert_eq!(repository.find(Some("original-2")).await.unwrap().started, day(2));
 }
 
 #[test]

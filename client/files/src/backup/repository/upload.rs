@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
-use jiff::Timestamp;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use jiff::{SignedDuration, Timestamp};
 use prost::Message as _;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
@@ -28,6 +28,9 @@ const PACK_BYTES: usize = 16 << 20;
 /// restore downloads in vain.
 const SPARSE_RATIO: usize = 4;
 
+/// Each backup reads about so many bytes of the packs that it reuses, in turns, and one byte of each of the others.
+const CHECKED_BYTES: u64 = 64 << 20;
+
 /// A backup that is being uploaded.
 pub(super) struct Upload<'r> {
     repository: &'r Repository,
@@ -40,6 +43,9 @@ pub(super) struct Upload<'r> {
     entries: HashMap<EntryKey, Option<u32>>,
     open: BTreeMap<PackKind, OpenPack>,
     uploaded_bytes: u64,
+    /// The objects that no record names yet.
+    written: Vec<String>,
+    has_store_failed: bool,
 }
 
 #[derive(Default)]
@@ -54,50 +60,101 @@ impl Repository {
     /// hold up the cluster.
     ///
     /// # Errors
-    /// The store's, or as [`crate::backup::take::take`]. A failed backup leaves objects that retention removes.
+    /// The store's, or as [`crate::backup::take::take`].
     pub async fn back_up(
         &self,
-        (client, cluster): (&Client, &str),
+        (client, cluster, series): (&Client, &str, &str),
         staging: (&Path, RoomCheck<'_>),
-        patience: Duration,
+        (patience, retention): (Duration, Option<SignedDuration>),
     ) -> Result<(BackupName, BackupRecord), Error> {
-        let mut upload = Upload::begin(self, cluster, Timestamp::now()).await?;
-        let mut capture = capture(client, cluster, staging, patience, &mut |_| ()).await?;
-        for (shard, mut ids) in std::mem::take(&mut capture.contents) {
-            ids.retain(|id| !upload.reuse(&key_of(&id.to_bytes())));
-            let mut keep = async |id, bytes| upload.add_content(id, bytes).await;
-            capture.note_lost(contents::fetch(client, (shard, &ids), &mut keep).await?);
+        let mut upload = Upload::begin(self, series, Timestamp::now()).await?;
+        let backup = upload.run((client, cluster), staging, patience).await;
+        if backup.is_ok() {
+            report_completion(client).await;
+        } else {
+            // The backup's own error says more, and the next attempt cleans up again.
+            let _ = upload.abandon(retention).await;
         }
-        let backup = upload.finish(staging.0, &capture.manifest).await?;
-        report_completion(client).await;
-        Ok(backup)
+        backup
     }
 }
 
 impl<'r> Upload<'r> {
-    pub async fn begin(repository: &'r Repository, cluster: &str, started: Timestamp) -> Result<Upload<'r>, Error> {
-        let previous = repository.backups_of(cluster).await?.pop();
+    async fn run(
+        &mut self,
+        (client, cluster): (&Client, &str),
+        staging: (&Path, RoomCheck<'_>),
+        patience: Duration,
+    ) -> Result<(BackupName, BackupRecord), Error> {
+        let mut capture = capture(client, cluster, staging, patience, &mut |_| ()).await?;
+        for (shard, mut ids) in std::mem::take(&mut capture.contents) {
+            ids.retain(|id| !self.reuse(&key_of(&id.to_bytes())));
+            let mut keep = async |id, bytes| self.add_content(id, bytes).await;
+            capture.note_lost(contents::fetch(client, (shard, &ids), &mut keep).await?);
+        }
+        self.finish(staging.0, &capture.manifest).await
+    }
+
+    /// Deletes the objects of a failed backup, and also the expired backups if the store may be full.
+    pub async fn abandon(self, retention: Option<SignedDuration>) -> Result<(), Error> {
+        self.repository.delete(self.written).await?;
+        match retention.filter(|_| self.has_store_failed).and_then(|retention| self.started.checked_sub(retention).ok())
+        {
+            Some(before) => self.repository.make_room(&self.name.series, before).await,
+            None => Ok(()),
+        }
+    }
+
+    pub async fn begin(repository: &'r Repository, series: &str, started: Timestamp) -> Result<Upload<'r>, Error> {
+        let previous = repository.backups_of(series).await?.pop();
         let name = BackupName {
-            cluster: cluster.to_owned(),
+            series: series.to_owned(),
             number: previous.as_ref().map_or(1, |name| name.number + 1),
             started: Timestamp::from_second(started.as_second()).expect("it was a valid time"),
         };
-        let (packs, entries, open) = Default::default();
-        let mut upload = Upload { repository, name, started, packs, entries, open, uploaded_bytes: 0 };
+        let (packs, entries, open, uploaded_bytes, written, has_store_failed) = Default::default();
+        let mut upload =
+            Upload { repository, name, started, packs, entries, open, uploaded_bytes, written, has_store_failed };
         // Without a readable record, or after a change of key, the backup is a full one.
-        if let Some(previous) = previous
-            && let Ok(record) = repository.record(&previous).await
-            && record.key == repository.keys.current_id()
-        {
+        let Some(previous) = previous else { return Ok(upload) };
+        let Ok(record) = repository.record(&previous).await else { return Ok(upload) };
+        if record.key.as_ref().is_some_and(|id| !repository.keys.has(id)) {
+            return Err(Error::invalid(format!(
+                "this node lacks the key of backup {previous}; set `backup_key_file` to a file with that key on every \
+                 node, or set `backup_to` to a new location to go on without it"
+            )));
+        }
+        if record.key == repository.keys.current_id() {
             upload.read_indexes(record).await?;
+            upload.check_packs().await?;
         }
         Ok(upload)
+    }
+
+    /// A backup that reuses an unreadable pack could not be restored.
+    async fn check_packs(&self) -> Result<(), Error> {
+        let (repository, name) = (self.repository, &self.name);
+        let turns = self.packs.iter().map(|pack| pack.bytes).sum::<u64>().div_ceil(CHECKED_BYTES).max(1);
+        let check = async |(position, pack): (u64, &PackRow)| {
+            let path = name.data_path(&pack.stem, "pack");
+            let checked = match position % turns == name.number % turns {
+                true => repository.read(&path, repository.keys.current_id().is_some()).await.map(drop),
+                false => repository.probe(&path).await,
+            };
+            checked.map_err(|error| {
+                Error::invalid(format!(
+                    "earlier backups need {path}, which cannot be read; bring it back from any archive storage class, \
+                     or delete it so that its data is uploaded again. The cause: {error}"
+                ))
+            })
+        };
+        stream::iter((0..).zip(&self.packs)).map(check).buffered(READS_MAX).try_collect().await
     }
 
     /// Learns what the previous backup's packs contain. The data of a pack that is gone is uploaded again.
     async fn read_indexes(&mut self, previous: BackupRecord) -> Result<(), Error> {
         let (repository, name, is_encrypted) = (self.repository, &self.name, previous.key.is_some());
-        let sizes = repository.sizes(&format!("{}/data", name.cluster)).await?;
+        let sizes = repository.sizes(&format!("{}/data", name.series)).await?;
         let is_present = |pack: &PackRow| sizes.get(&name.data_path(&pack.stem, "pack")) == Some(&pack.bytes);
         let is_sparse = |pack: &PackRow| pack.kind == PackKind::State && pack.used * SPARSE_RATIO < pack.entries;
         let mut indexes = stream::iter(previous.packs.into_iter().filter(|pack| is_present(pack) && !is_sparse(pack)))
@@ -151,13 +208,15 @@ impl<'r> Upload<'r> {
 
     async fn write(&mut self, stem: &str, extension: &str, content: &[u8]) -> Result<u64, Error> {
         let path = self.name.data_path(stem, extension);
-        let bytes = self.repository.write(&path, content, &self.repository.keys).await?;
+        let bytes = self.repository.write(&path, content, &self.repository.keys).await;
+        let bytes = bytes.inspect_err(|_| self.has_store_failed = true)?;
+        self.written.push(path);
         self.uploaded_bytes += bytes;
         Ok(bytes)
     }
 
     /// Uploads the files that `manifest` lists in `folder`, and completes the backup.
-    pub async fn finish(mut self, folder: &Path, manifest: &Manifest) -> Result<(BackupName, BackupRecord), Error> {
+    pub async fn finish(&mut self, folder: &Path, manifest: &Manifest) -> Result<(BackupName, BackupRecord), Error> {
         let mut stored = StoredManifest { json: manifest.text(), pieces: Vec::new() };
         for file in &manifest.files {
             let (mut reader, mut keys) = (Pieces::open(folder, &file.name)?, Vec::new());
@@ -181,10 +240,13 @@ impl<'r> Upload<'r> {
             uploaded_bytes: self.uploaded_bytes,
             lost: manifest.lost.values().map(|lost| lost.len()).sum(),
             manifest: stem,
-            packs: self.packs.into_iter().filter(|pack| pack.used > 0).collect(),
+            packs: self.packs.iter().filter(|pack| pack.used > 0).cloned().collect(),
         };
         let json = serde_json::to_vec(&record).expect("a record has only text keys");
-        self.repository.write(&self.name.path(), &json, &BackupKeys::default()).await?;
-        Ok((self.name, record))
+        // The record may be stored even if its request fails.
+        self.written.clear();
+        let stored = self.repository.write(&self.name.path(), &json, &BackupKeys::default()).await;
+        stored.inspect_err(|_| self.has_store_failed = true)?;
+        Ok((self.name.clone(), record))
     }
 }

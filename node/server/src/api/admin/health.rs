@@ -187,6 +187,8 @@ pub struct NodeFacts {
     pub unreadable_bills: Option<String>,
     /// Nodes that were rolled back too late: they cannot read what this node sends.
     pub outdated_nodes: Vec<u64>,
+    /// One of its shards has an older machine version than this program.
+    pub is_upgrade_unfinished: bool,
     /// Holds of jobs that keep other work waiting, as sentences.
     pub holds: Vec<String>,
 }
@@ -221,6 +223,13 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
     for node in &facts.outdated_nodes {
         let text = format!("node {node} runs a version too old for the cluster's storage format; upgrade the node");
         findings.add_text(Severity::Unprotected, text);
+    }
+    if facts.is_upgrade_unfinished {
+        let next = "it ends once every node runs the new version and responds";
+        findings.add_text(
+            Severity::Warning,
+            format!("an upgrade is unfinished, and its new rules do not apply yet; {next}"),
+        );
     }
     if facts.is_short_of_disk {
         let why = "is throttling usage and documents because its disk is nearly full; free up disk space";
@@ -510,6 +519,8 @@ impl Context {
             stores: self.stores.errors(),
             is_short_of_memory: self.admission.memory_is_short(),
             is_short_of_disk: self.disks.is_short(),
+            is_upgrade_unfinished: (self.shards.all().iter())
+                .any(|shard| shard.is_served() && shard.machine_version() < self.machine),
             clocks: clock_sync::errors(self, &self.voters()),
             holds: super::holds::blocking(self),
             log_waits: self.host.log_waits(),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream;
 use prost::Message as _;
-use reckoner_raft::group::AppliedProposal;
 use reckoner_raft::machine::Position;
 use reckoner_raft::types::NodeId;
 use reckoner_sdk::task;
@@ -25,6 +24,7 @@ use super::warnings;
 use crate::api::wire;
 use crate::apply::job::DOCUMENT_BYTES_MAX;
 use crate::apply::{opening, rehearsal};
+use crate::base::config::Member;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal::Internal;
 use crate::base::internal::{
@@ -47,8 +47,7 @@ use crate::drive::archive::{location, outboxes};
 use crate::drive::moves::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
-use crate::replica::shard::outcomes_of;
-use crate::replica::{payment_recall, plain_folds};
+use crate::replica::plain_folds;
 use crate::routing::context::Context;
 use crate::routing::lost_bills;
 use crate::routing::payer_search;
@@ -194,6 +193,7 @@ impl Internal for InternalService {
             disk_is_short,
             format,
             shard_machine: self.0.shards.highest_machine(),
+            founders: Member::fingerprint(&self.0.members).to_vec().into(),
         }))
     }
 
@@ -218,12 +218,17 @@ impl Internal for InternalService {
         &self,
         request: Request<CheckIdentityRequest>,
     ) -> Result<Response<CheckIdentityReply>, Status> {
-        let CheckIdentityRequest { cluster, node } = request.into_inner();
+        let CheckIdentityRequest { cluster, node, generations } = request.into_inner();
         let asked = cluster.as_ref().try_into().map(u128::from_be_bytes);
         let asked = asked.map_err(|_| ApiError::invalid("a cluster ID must be 16 bytes long"))?;
         let state = self.0.meta.state();
         let own = state.cluster().map(|own| format!("{own:032x}")).unwrap_or_default();
         let mut reply = CheckIdentityReply { cluster: own, ..CheckIdentityReply::default() };
+        // Without a leader, a restarted node may not have applied its metadata yet.
+        if self.0.cluster == asked {
+            self.0.generations.learn(generations);
+            reply.generation = self.0.generations.of(node);
+        }
         if state.cluster() == Some(asked) {
             if let Some(row) = state.node(node) {
                 let removed = row.state() == NodeState::Removed;
@@ -401,10 +406,7 @@ impl Internal for InternalService {
         epochs::check(&self.0, &commands).await?;
         let shard = shard_client::replica(&self.0, ShardId(id))?;
         let epoch = self.0.meta.state().epoch();
-        let done = async {
-            let AppliedProposal { outcome, position } = shard.propose(&commands, Proposer::Caller).await?;
-            payment_recall::repeat_refused(&self.0, &shard, &commands, (outcomes_of(&outcome)?, position)).await
-        };
+        let done = shard.command_as(&commands, Proposer::Caller);
         let (outcomes, position) = done.await.map_err(|error| ApiError::of_group(error, id, epoch))?;
         let outcome = codec::encode_outcome(&Outcome::Commands(outcomes)).into();
         Ok(Response::new(ExecuteReply { outcome, index: position.index, term: position.term }))

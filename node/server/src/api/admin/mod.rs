@@ -18,4 +18,4 @@ pub mod nodes;
 mod shards;
 pub(super) mod survey;
 pub(super) mod test_clock;
-mod warnings;
+pub(super) mod warnings;

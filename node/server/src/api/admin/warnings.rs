@@ -38,7 +38,7 @@ const ARCHIVE_STUCK_AFTER: i64 = 2 * HOUR;
 const NAMES_MAX: usize = 5;
 
 /// The report of each node; `None` if it gave none in time.
-pub(super) type NodeReports = BTreeMap<u64, Option<BacklogsReply>>;
+pub(in crate::api) type NodeReports = BTreeMap<u64, Option<BacklogsReply>>;
 
 /// All warnings of the cluster. `unreachable` are the nodes that the health check already reports.
 pub(super) fn of_cluster(context: &Context, reports: &NodeReports, unreachable: &[u64]) -> Vec<StatusWarning> {
@@ -59,7 +59,7 @@ pub(super) fn warning(kind: &str, message: String) -> StatusWarning {
 }
 
 /// Asks all nodes for their reports.
-pub(super) async fn collect_reports(context: &Context) -> NodeReports {
+pub(in crate::api) async fn collect_reports(context: &Context) -> NodeReports {
     let state = context.meta.state();
     let reports = state
         .nodes()
@@ -78,7 +78,9 @@ async fn report_of(context: &Context, node: &NodeRow) -> Option<BacklogsReply> {
 pub(super) async fn own_report(context: &Context) -> Result<BacklogsReply, ApiError> {
     let backlogs = backlog::of_node(context).await?;
     let producers = context.counts.producers.reports(context.clock.now());
-    Ok(BacklogsReply { backlogs, producers, archive_problems: archive_status::problems(context).await })
+    let (archive_problems, failing_actions) =
+        (archive_status::problems(context).await, context.failing_actions.report());
+    Ok(BacklogsReply { backlogs, producers, archive_problems, failing_actions })
 }
 
 /// Makes every node forget the activity of the producers that match a name or a prefix with `*`.

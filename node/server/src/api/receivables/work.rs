@@ -24,6 +24,7 @@ use super::books_wire::{
     PAGE_ROWS, covered_bills, debit_out, first_slot, means_out, number_payments, optional, payment_out, slots_from,
     token_after,
 };
+use crate::api::admin::warnings;
 use crate::api::invoicing::numbers;
 use crate::bank::span::{self, KnownSpan};
 use crate::base::error::ApiError;
@@ -188,6 +189,16 @@ fn lacks_previous_debit(payer: PackedPayer<'_>, (file, made_at): &(String, Times
 pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply, ApiError> {
     let (view, slots) = slots_from(context, first_slot(token.split(',').next().unwrap_or_default())?).await?;
     let mut reply = tasks_in(context, view.clone(), slots, token).await?;
+    if token.is_empty() {
+        let reports = warnings::collect_reports(context).await.into_values().flatten();
+        let failures = reports.flat_map(|report| report.failing_actions);
+        let failures =
+            BTreeMap::from_iter(failures.map(|failure| ((failure.customer, failure.action), failure.reason)));
+        reply.tasks.extend(failures.into_iter().map(|((customer, action), reason)| Task {
+            customer,
+            ..task("failing", action, format!("this automatic action keeps failing: {reason}"))
+        }));
+    }
     let bills: Vec<_> =
         reply.tasks.iter().filter_map(|task| BillMention::of(&task.customer, &task.payer, &task.subject)).collect();
     let numbers = InvoiceNumbers::read(context, &view, bills).await.map_err(ApiError::unavailable)?;

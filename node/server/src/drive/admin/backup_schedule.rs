@@ -11,12 +11,17 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ScheduledBackup, StartBackupRequest};
 use reckoner_sdk::trust::credentials::Credentials;
+use reckoner_shard::base::rules::{Feature, supports};
 use tokio::time::{Instant, sleep};
 
+use crate::apply::upgrade::cluster_version;
 use crate::base::clock::{Clock as _, SystemClock};
 use crate::base::workers;
+use crate::drive::moves::rebalancer;
+use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::store::backups::BackupProgress;
+use crate::tables::command::{BackupSeries, Command};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -41,6 +46,8 @@ struct Schedule {
     due_at: Option<Instant>,
     /// When this node last asked for a backup after a bill run.
     requested_at: Option<Instant>,
+    /// When this node started on a copy of a data directory, unless it has begun a series since.
+    copy_started_ns: Option<i64>,
 }
 
 /// Starts the thread, if the settings name a location. It ends when the node stops.
@@ -48,8 +55,9 @@ pub(crate) fn start(context: &Arc<Context>) -> Result<(), String> {
     let Some(location) = context.backups.location.clone() else { return Ok(()) };
     let credentials = Credentials::Node(context.secret.clone());
     let client = Client::lazy(std::slice::from_ref(&context.address), credentials.into());
-    let schedule =
-        Schedule { location, client: client.map_err(|error| error.to_string())?, due_at: None, requested_at: None };
+    let client = client.map_err(|error| error.to_string())?;
+    let copy_started_ns = context.backups.is_copy.then(|| SystemClock.now().0);
+    let schedule = Schedule { location, client, due_at: None, requested_at: None, copy_started_ns };
 
     let (context, stopping) = (Arc::downgrade(context), context.stopping.clone());
     let work = async move || _ = stopping.run_until_cancelled(schedule.run(context)).await;
@@ -97,7 +105,7 @@ impl Schedule {
         }
     }
 
-    async fn attempt(&mut self, context: &Context, is_requested: bool) {
+    async fn attempt(&mut self, context: &Arc<Context>, is_requested: bool) {
         let (started, staging) = (SystemClock.now().0, context.config.data_dir.join(STAGING));
         let deposed = async {
             while context.meta.leads() {
@@ -125,24 +133,28 @@ impl Schedule {
     }
 
     /// Takes a backup, unless this is a new leader that finds a recent one. Returns the time until the next one.
-    async fn back_up(&self, context: &Context, is_needed: bool) -> Result<Duration, Error> {
+    async fn back_up(&mut self, context: &Arc<Context>, is_needed: bool) -> Result<Duration, Error> {
         let (config, cluster) = (&context.config, format!("{:032x}", context.cluster));
-        let repository =
-            Repository::create(&self.location, BackupKeys::read(config.backup_key_file.as_deref())?, &cluster)?;
+        let (repository, series, newest) = self.open_series(context, &cluster).await?;
+        let number = newest.as_ref().map_or(0, |name| name.number);
         let interval = Duration::from_mins(config.backup_interval_minutes.into());
         let time_left = |record: &BackupRecord| {
             interval
                 .checked_sub(Duration::from_nanos((SystemClock.now().0 - nanoseconds(record.started)).try_into().ok()?))
         };
         if !is_needed
-            && let Some(name) = repository.backups_of(&cluster).await?.pop()
+            && let Some(name) = newest
             && let Ok(record) = repository.record(&name).await
+            // A wrong clock has dated it, and a caller that waits for a new backup would take it for that.
+            && nanoseconds(record.started) <= SystemClock.now().0
         {
             context.backups.progress.lock().last = Some(summary(&name, &record));
             if let Some(wait) = time_left(&record) {
+                self.record_series(context, &series, number).await?;
                 return Ok(wait);
             }
         }
+        self.record_series(context, &series, number + 1).await?;
 
         let staging = config.data_dir.join(STAGING);
         // A crash may have left the folder behind.
@@ -155,18 +167,74 @@ impl Schedule {
                 context.node
             ))),
         };
-        let (name, record) = repository.back_up((&self.client, &cluster), (&staging, &room), PATIENCE).await?;
+        let days = config.backup_retention_days;
+        let retention = (days > 0).then(|| SignedDuration::from_hours(24 * i64::from(days)));
+        let (name, record) =
+            repository.back_up((&self.client, &cluster, &series), (&staging, &room), (PATIENCE, retention)).await?;
         tracing::info!(backup = %name, uploaded_bytes = record.uploaded_bytes, "the scheduled backup is complete");
         context.backups.progress.lock().last = Some(summary(&name, &record));
 
-        if config.backup_retention_days > 0 {
-            let retention = SignedDuration::from_hours(24 * i64::from(config.backup_retention_days));
-            let before = record.started.checked_sub(retention).unwrap_or(Timestamp::MIN);
-            if let Err(error) = repository.expire(&cluster, before).await {
-                tracing::warn!(%error, "could not delete expired backups");
-            }
+        if let Some(retention) = retention
+            && let Err(error) = repository.expire(&series, retention).await
+        {
+            tracing::warn!(%error, "could not delete expired backups");
         }
         Ok(time_left(&record).unwrap_or_default())
+    }
+
+    /// Opens the cluster's series, and returns its name and its newest backup.
+    ///
+    /// A copy of a cluster has the original's id and settings. So a cluster that may be a copy, or that finds a backup
+    /// which it did not take, begins a new series.
+    async fn open_series(
+        &self,
+        context: &Arc<Context>,
+        cluster: &str,
+    ) -> Result<(Repository, String, Option<BackupName>), Error> {
+        calls::latest_map(context).await.map_err(|error| Error::invalid(error.words().1))?;
+        let recorded = context.meta.state().backup_series().cloned();
+        let open = |name: &str, is_new| {
+            let keys = BackupKeys::read(context.config.backup_key_file.as_deref())?;
+            Repository::for_series(&self.location, keys, name, is_new)
+        };
+        let name = recorded.as_ref().map_or(cluster, |series| &series.name);
+        let repository =
+            open(name, recorded.as_ref().is_none_or(|series| series.location != self.location.to_string()))?;
+        let newest = repository.backups_of(name).await?.pop();
+
+        // A series that was recorded since the start is that of the cluster which this copy has caught up with.
+        let is_copy = self.copy_started_ns.is_some_and(|at| recorded.as_ref().is_none_or(|series| series.at_ns < at));
+        let is_shared =
+            newest.as_ref().zip(recorded.as_ref()).is_some_and(|(name, series)| name.number > series.number);
+        if !is_copy && !is_shared {
+            return Ok((repository, name.to_owned(), newest));
+        }
+        if !supports(cluster_version(context).await, Feature::BackupSeries) {
+            return Err(Error::invalid(
+                "this node runs on a copied data directory; finish the upgrade to resume backups",
+            ));
+        }
+        let new = format!("{:032x}", rand::random::<u128>());
+        tracing::warn!(
+            old = name,
+            new,
+            "beginning a new series of backups, since a copy of this cluster may use the old one"
+        );
+        Ok((open(&new, true)?, new, None))
+    }
+
+    /// Precedes the backup with that number, so that the cluster knows each of its own.
+    async fn record_series(&mut self, context: &Arc<Context>, name: &str, number: u64) -> Result<(), Error> {
+        let (location, name) = (self.location.to_string(), name.to_owned());
+        let is_recorded = (context.meta.state().backup_series())
+            .is_some_and(|series| (&series.location, &series.name, series.number) == (&location, &name, number));
+        if !is_recorded && supports(cluster_version(context).await, Feature::BackupSeries) {
+            let series = BackupSeries { location, name, number, at_ns: SystemClock.now().0 };
+            let recorded = rebalancer::propose(context, Command::SetBackupSeries(series)).await;
+            recorded.map_err(|error| Error::invalid(error.words().1))?;
+            self.copy_started_ns = None;
+        }
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_sdk::client::Client;
+use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
 use reckoner_server::base::config::Config;
 use reckoner_server::base::datadir::DataDir;
 use reckoner_server::local;
@@ -15,6 +16,7 @@ use reckoner_server::node::Node;
 use reckoner_server::start::environment::Environment;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 
 use crate::clock::ForwardClock;
 
@@ -56,6 +58,7 @@ pub struct Process {
     pub folder: PathBuf,
     /// Where it listens.
     pub address: String,
+    metrics_token: OnceCell<String>,
 }
 
 impl Drop for Process {
@@ -105,7 +108,7 @@ impl Process {
         let mut line = String::new();
         BufReader::new(child.stdout.take().context("a node has no output")?).read_line(&mut line)?;
         ensure!(!line.trim().is_empty(), "a node ended before it was ready");
-        Ok(Process { child, folder, address: line.trim().to_owned() })
+        Ok(Process { child, folder, address: line.trim().to_owned(), metrics_token: OnceCell::new() })
     }
 
     /// Waits for its end.
@@ -149,8 +152,16 @@ impl Process {
     }
 
     async fn metrics_page(&self) -> Result<String> {
+        let create_token = async || {
+            let client = Client::connect(std::slice::from_ref(&self.address), local::administrator()).await?;
+            let grant = Some(Grant { roles: vec![Role::Auditor.into()], ..Grant::default() });
+            let request = CreateTokenRequest { name: format!("metrics-{}", self.pid()), grant, ..Default::default() };
+            anyhow::Ok(client.create_token(request).await?.text)
+        };
+        let token = self.metrics_token.get_or_try_init(create_token).await?;
         let (mut stream, mut page) = (TcpStream::connect(&self.address).await?, String::new());
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n").await?;
+        let request = format!("GET /metrics HTTP/1.0\r\nhost: localhost\r\nauthorization: Bearer {token}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await?;
         stream.read_to_string(&mut page).await?;
         Ok(page)
     }

@@ -22,6 +22,7 @@ use reckoner_server::outside::sandbox::{self, SandboxArguments};
 use reckoner_server::routing::identity_check::Fenced;
 use reckoner_server::start::joining::JoinError;
 use reckoner_shard::base::time::SECOND;
+use rustix::fs::Mode;
 use sd_notify::NotifyState;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -146,6 +147,8 @@ impl Serve {
 }
 
 fn main() -> ExitCode {
+    // Everything that this program writes can contain customer data.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let arguments: Arguments = match cli::parse() {
         Ok(arguments) => arguments,
         Err(exit) => return exit.into(),

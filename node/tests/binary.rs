@@ -85,10 +85,16 @@ impl Server {
         }
     }
 
+    /// A token that can read the metrics.
+    fn auditor(&self) -> String {
+        self.good(&["token", "create", "scraper", "--role", "auditor"]).trim().to_owned()
+    }
+
     /// What a page answers over plain HTTP, headers included.
-    fn page(&self, path: &str) -> String {
+    fn page(&self, path: &str, token: &str) -> String {
         let mut stream = std::net::TcpStream::connect(&self.address).expect("it listens");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n");
+        let request =
+            format!("GET {path} HTTP/1.1\r\nhost: test\r\nauthorization: Bearer {token}\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("it listens");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("it answers with text");
@@ -159,8 +165,9 @@ fn the_quickstart_by_hand_and_an_orderly_stop() {
     let documents = documents.to_string_lossy().into_owned();
     server.good(&["validate", "-f", &documents]);
     server.good(&["cluster", "status", "--wait", "1"]);
-    assert!(server.page("/healthz").starts_with("HTTP/1.1 200"), "{}", server.page("/healthz"));
-    assert!(server.page("/readyz").ends_with("ready\n"), "{}", server.page("/readyz"));
+    let token = server.auditor();
+    assert!(server.page("/healthz", "").starts_with("HTTP/1.1 200"), "{}", server.page("/healthz", ""));
+    assert!(server.page("/readyz", &token).ends_with("ready\n"), "{}", server.page("/readyz", &token));
     server.good(&["apply", "-f", &documents]);
     let push = [&["usage", "push", "-f", &usage], JSON].concat();
     let of = |text: &str, field: &str| {
@@ -178,7 +185,7 @@ fn the_quickstart_by_hand_and_an_orderly_stop() {
     let report: serde_json::Value = serde_json::from_str(&came.stdout).expect("JSON");
     assert_eq!((came.code, of(&came.stdout, "duplicate")), (1, Some(7)), "{report}");
     assert_eq!((&report["problems"][0]["line"], &report["problems"][0]["reason"]), (&2.into(), &"ID_REUSED".into()));
-    let metrics = server.page("/metrics");
+    let metrics = server.page("/metrics", &token);
     for line in ["reckoner_ready 1", "reckoner_usage_records_total ", "reckoner_group_leads{shard=\"1\"} 1"] {
         assert!(metrics.contains(line), "'{line}' in {metrics}");
     }
@@ -257,7 +264,7 @@ fn a_disk_that_fills_up_stops_nobody_for_longer_than_that() {
     let records = std::fs::read_to_string(documents.join("usage.jsonl")).expect("usage");
     let documents = documents.to_string_lossy().into_owned();
     server.good(&["apply", "-f", &documents]);
-    let elsewhere = tempfile::tempdir().expect("a folder");
+    let (elsewhere, token) = (tempfile::tempdir().expect("a folder"), server.auditor());
     // What is known already needs no room.
     let new_usage = |round: u32| {
         let file = elsewhere.path().join(format!("{round}.jsonl"));
@@ -269,7 +276,7 @@ fn a_disk_that_fills_up_stops_nobody_for_longer_than_that() {
         let filling = disk.fill();
         let begin = Instant::now();
         // It looks some times a second.
-        while !server.page("/metrics").contains("\nreckoner_disk_short 1\n") {
+        while !server.page("/metrics", &token).contains("\nreckoner_disk_short 1\n") {
             assert!(begin.elapsed() < PATIENCE, "a full disk is seen");
         }
         let backup = elsewhere.path().join(round.to_string()).to_string_lossy().into_owned();

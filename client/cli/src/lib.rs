@@ -132,6 +132,13 @@ impl Globals {
     fn credentials(&self) -> Result<Credentials, Error> {
         let set = |name| std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|own| !own.is_empty());
         let token = set("RECKONER_TOKEN").map(|token| token.trim_start_matches("Bearer ").to_owned());
+        // A token is sent to the server, over plain HTTP too. The secret only signs the TLS handshake.
+        if token.as_ref().is_some_and(|token| !token.contains(['.', '_']) || token.contains(char::is_whitespace)) {
+            return Err(Error::invalid(
+                "RECKONER_TOKEN contains no token, so nothing was sent; if it contains the cluster secret, unset it \
+                 and pass the secret's file with --secret",
+            ));
+        }
         Ok(match (&self.credentials, token, set("RECKONER_CA")) {
             (Some(given), ..) => given.clone(),
             (None, Some(token), Some(file)) => Credentials::TokenAndAuthority(token, file.into()),

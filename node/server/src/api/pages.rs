@@ -28,11 +28,9 @@ pub fn routes(gate: Arc<Gate>) -> Router {
     Router::new().route("/readyz", get(ready)).with_state(gate).merge(metrics).merge(alive)
 }
 
-/// From another machine, the state of the cluster is for those who may ask for its status.
+/// Even a local caller needs a token, since it may be another user or a proxy.
 async fn check_reader(gate: &Gate, peer: &Peer, headers: &HeaderMap) -> Result<(), Problem> {
-    if !peer.is_local {
-        gate.enter(peer, headers, Call::named("Cluster.Status")).await?;
-    }
+    gate.enter(peer, headers, Call::named("Cluster.Status")).await?;
     Ok(())
 }
 
@@ -58,8 +56,7 @@ async fn ready(
     Extension(peer): Extension<Peer>,
     headers: HeaderMap,
 ) -> (StatusCode, String) {
-    let is_probe = !peer.is_local && !headers.contains_key(header::AUTHORIZATION);
-    let is_told = !is_probe && check_reader(&gate, &peer, &headers).await.is_ok();
+    let is_told = headers.contains_key(header::AUTHORIZATION) && check_reader(&gate, &peer, &headers).await.is_ok();
     let findings = gate.context.findings();
     let lines: String = findings.iter().filter(|_| is_told).map(|finding| format!("{finding}\n")).collect();
     match health::is_ready(&findings) {

@@ -66,7 +66,7 @@ async fn requests_that_are_no_calls_are_turned_away() {
         ("POST", LIST, &[GRPC, &at("cats.example")], 421, ""),
         ("POST", LIST, &[GRPC, &at("cats.example"), &format!("origin: http://cats.example:{port}")], 421, ""),
         ("GET", "/metrics", &[&at("cats.example")], 421, "`hosts`"),
-        ("GET", "/metrics", &[&at("127.0.0.1"), "sec-fetch-site: cross-site"], 200, "reckoner_"),
+        ("GET", "/metrics", &[&at("127.0.0.1"), "sec-fetch-site: cross-site"], 401, "no token"),
         ("GET", "/healthz", &[&at("localhost")], 200, "alive"),
         // Wrong paths and methods.
         ("POST", "/v1/nothing-is-here", &[JSON, &at("127.0.0.1")], 404, "nothing was stored"),

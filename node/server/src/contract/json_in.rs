@@ -74,7 +74,9 @@ pub fn set_object(message: &mut DynamicMessage, allowed: &[&Field], json: &str, 
         };
         value.into_iter().for_each(|value| message.set_field(&field.descriptor, value));
     }
-    for field in allowed.iter().filter(|field| field.has(Form::Needed) && !members.contains_key(&field.name)) {
+    // A header may have set the field.
+    let is_missing = |field: &&&Field| !members.contains_key(&field.name) && !message.has_field(&field.descriptor);
+    for field in allowed.iter().filter(|field| field.has(Form::Needed)).filter(is_missing) {
         faults.add(&format!("{at}/{}", field.name), "this field is required");
     }
 }

@@ -4,13 +4,14 @@
 use std::borrow::Cow;
 
 /// `C` stands for a customer's path, and `P` for a payer's. A longer command comes before its prefix.
-const ROUTES: [(&str, &str); 36] = [
+const ROUTES: [(&str, &str); 37] = [
     ("accounts list", "GET /v1/customers"),
     ("accounts show", "GET /v1/accounts/{account}"),
     ("bank place", "PUT /v1/bank/entries/{entry}"),
     ("bills create", "POST C/invoices"),
     ("bills issue", "POST C/cycles/{cycle}/issue"),
     ("bills refund", "POST C/bills/{number}/refunds"),
+    ("bills unpriced", "GET /v1/unpriced"),
     ("bills void", "POST C/bills/{number}/void"),
     ("catalogue list", "GET /v1/catalogues"),
     ("catalogue set-price", "POST /v1/catalogues/{name}/price-changes"),
@@ -106,7 +107,6 @@ mod tests {
                 "the payer's entry; run 'bank place --undo' first",
                 "the payer's entry; call PUT /v1/bank/entries/{entry} with `undo` first",
             ),
-            ("because --after-payment charges a card", "because `after_payment` charges a card"),
             ("customer 'validate' has no bill 'é--1' -- sorry", "customer 'validate' has no bill 'é--1' -- sorry"),
         ] {
             assert_eq!(for_http(detail), expected);

@@ -1,5 +1,6 @@
-//! The `idempotency-key` header of a call that has no key field of its own. The metadata group stores the first
-//! successful reply, and a repetition gets that reply without running again.
+//! The `idempotency-key` header. The metadata group stores the first successful reply, and a repetition gets that reply
+//! without running again. If the call recognises repetitions itself, or its reply is long or streamed, an empty marker binds the
+//! key to its request instead.
 
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub struct KeyedRequest {
     keys: Vec<ReplyKey>,
     /// A reply can be decrypted only together with the request that it answered.
     request: Vec<u8>,
+    /// The header's value is the request's own id or reference.
+    has_own_key: bool,
 }
 
 /// Finds and decrypts a stored reply.
@@ -51,10 +54,14 @@ impl ReplyKey {
         let cipher = UnboundKey::new(&CHACHA20_POLY1305, cipher).expect("the key has 32 bytes");
         ReplyKey { id: (half(0), half(8)), cipher: LessSafeKey::new(cipher) }
     }
+
+    fn row_id(&self, is_marker: bool) -> (u64, u64) {
+        (self.id.0, self.id.1 ^ u64::from(is_marker))
+    }
 }
 
 impl KeyedRequest {
-    /// `None` if the header is not needed: the call changes nothing, or its key field has taken the header's value.
+    /// `None` if the header is not needed: the call changes nothing, or its records have ids.
     pub async fn of(
         context: &Context,
         caller: &Caller,
@@ -64,10 +71,11 @@ impl KeyedRequest {
         let all = fields::of(&call.method.input());
         let has_key =
             |field: &fields::Field| field.has(Form::Key) && request.get_field(&field.descriptor).as_str() == Some(key);
-        if key.is_empty() || !call.stores_replies() || all.iter().any(has_key) {
+        if key.is_empty() || !call.stores_replies() {
             return Ok(None);
         }
-        if key.len() > KEY_BYTES_MAX {
+        let has_own_key = all.iter().any(has_key);
+        if key.len() > KEY_BYTES_MAX && !has_own_key {
             return Err(
                 ApiError::invalid(format!("{HEADER}: use at most {KEY_BYTES_MAX} bytes, such as a UUID")).into()
             );
@@ -81,17 +89,23 @@ impl KeyedRequest {
         let keys = ids.iter().zip(&ciphers).map(|(id, cipher)| ReplyKey::new(id, cipher)).collect();
 
         let mut request = request.clone();
-        all.iter().filter(|field| field.has(Form::Wait)).for_each(|field| request.clear_field(&field.descriptor));
+        // A call with its own key compares the body itself, and knows that 5 equals "5.00".
+        let is_ignored =
+            |field: &&fields::Field| field.has(Form::Wait) || has_own_key && !call.has_in_path(&field.descriptor);
+        all.iter().filter(is_ignored).for_each(|field| request.clear_field(&field.descriptor));
         let request = [call.path.as_bytes(), &[0], &request.encode_to_vec()].concat();
-        Ok(Some(KeyedRequest { keys, request }))
+        Ok(Some(KeyedRequest { keys, request, has_own_key }))
     }
 
     /// The reply that this request has already got from any node.
     pub async fn stored_reply(&self, context: &Arc<Context>) -> Result<Option<Bytes>, Problem> {
         calls::latest_map(context).await?;
         let (state, now) = (context.meta.state(), caller::now(context).0);
-        let found = self.keys.iter().find_map(|key| state.access().replies().get(key.id, now).map(|row| (key, row)));
-        let Some((key, row)) = found else { return Ok(None) };
+        let mut rows = self.keys.iter().flat_map(|key| [(key, false), (key, true)]);
+        let found = rows.find_map(|(key, is_marker)| {
+            Some((key, is_marker, state.access().replies().get(key.row_id(is_marker), now)?))
+        });
+        let Some((key, is_marker, row)) = found else { return Ok(None) };
         let open = || {
             let (nonce, sealed) = row.sealed.split_first_chunk::<NONCE_LEN>()?;
             let (nonce, mut sealed) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
@@ -99,20 +113,19 @@ impl KeyedRequest {
         };
         let detail = "this idempotency key was used for a different request in the last 24 hours, and nothing was \
                       changed; use a new key for each request";
-        open().map(Some).ok_or_else(|| Refusal::new(Reason::IdReused, detail).into())
+        open().map(|reply| (!is_marker).then_some(reply)).ok_or_else(|| Refusal::new(Reason::IdReused, detail).into())
     }
 
     /// The call has taken effect, so the caller gets its reply even if the reply cannot be stored.
-    pub async fn store(self, context: &Arc<Context>, reply: &[u8]) {
-        if reply.len() > REPLY_BYTES_MAX {
-            return;
-        }
-        let (nonce, mut sealed): ([u8; NONCE_LEN], _) = (rand::random(), reply.to_vec());
+    pub async fn store(self, context: &Arc<Context>, reply: Option<&[u8]>) {
+        let reply = reply.filter(|reply| !self.has_own_key && reply.len() <= REPLY_BYTES_MAX);
+        let (is_marker, mut sealed) = (reply.is_none(), reply.unwrap_or_default().to_vec());
+        let nonce: [u8; NONCE_LEN] = rand::random();
         let key = &self.keys[0];
         key.cipher
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(&self.request), &mut sealed)
             .expect("the reply is short");
-        let ((key_high, key_low), sealed) = (key.id, [&nonce[..], &sealed].concat().into());
+        let ((key_high, key_low), sealed) = (key.row_id(is_marker), [&nonce[..], &sealed].concat().into());
         let row = ReplyRow { key_high, key_low, at_ns: caller::now(context).0, sealed };
         if let Err(error) = audit::change(context, Change::StoreReply(row)).await {
             tracing::warn!(reason = error.words().1, "could not store the reply for an idempotency key");

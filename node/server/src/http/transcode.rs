@@ -79,6 +79,9 @@ pub async fn answer(
                 return Err(status.into());
             }
         };
+        if let Some(keyed) = keyed {
+            Box::pin(keyed.store(context, None)).await;
+        }
         if call.answers_file() {
             return file(answers).await;
         }
@@ -96,7 +99,7 @@ pub async fn answer(
     let answer = answer?;
     let response = response_of(parts, call, answer.clone(), form)?;
     if let Some(keyed) = keyed.filter(|_| matches!(response.status(), StatusCode::OK | StatusCode::CREATED)) {
-        Box::pin(keyed.store(context, &answer)).await;
+        Box::pin(keyed.store(context, Some(&answer))).await;
     }
     Ok(response)
 }
@@ -170,6 +173,8 @@ async fn request_of(
         }
     }
 
+    set_key(&mut request, all, parts);
+
     // The other members stand in the body or in the query, never in both.
     let (members, has_json_body) = (&MEMBERS[call.name.as_str()][..], json_in::has_json_body(call, &route.verb));
     let has_table = fields::of(&call.method.output()).iter().any(|field| field.has(Form::Table));
@@ -210,6 +215,8 @@ async fn request_of(
     {
         request.set_field_by_name("format", Value::String(format.to_owned()));
     }
+    // An empty key in the body counts as none.
+    set_key(&mut request, all, parts);
     all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
     if parts.headers.contains_key(header::IF_MATCH) && !call.is_conditional() {
         faults.add("if-match", "this call does not support conditional requests; omit this header");
@@ -241,6 +248,14 @@ fn generate_key(call: &Call, request: &mut DynamicMessage) -> bool {
     true
 }
 
+/// Makes the idempotency key the request's id or reference, unless it has one.
+fn set_key(request: &mut DynamicMessage, fields: &[Field], parts: &Parts) {
+    let key = header_of(&parts.headers, idempotency::HEADER);
+    if let Some(field) = fields.iter().find(|field| field.has(Form::Key) && !request.has_field(&field.descriptor)) {
+        request.set_field(&field.descriptor, Value::String(key.to_owned()));
+    }
+}
+
 /// Sets a field that comes from a header.
 fn set_from_headers(
     context: &Context,
@@ -249,11 +264,6 @@ fn set_from_headers(
     parts: &Parts,
     faults: &mut Faults,
 ) {
-    let key = if field.has(Form::Key) { header_of(&parts.headers, idempotency::HEADER) } else { "" };
-    if !key.is_empty() && !request.has_field(&field.descriptor) {
-        request.set_field(&field.descriptor, Value::String(key.to_owned()));
-    }
-
     // RFC 7240: a preference that is not understood is passed over.
     if field.has(Form::Wait) {
         let mut wishes = header_of(&parts.headers, "prefer").split(',').map(str::trim);

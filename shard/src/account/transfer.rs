@@ -54,7 +54,7 @@ impl Hierarchy {
         };
         if let Some(free_from) = free_from.filter(|free_from| at < *free_from) {
             let detail = format!(
-                "account '{id}' may have recorded usage in '{root}' at or after {at}, so it cannot leave at \
+                "account '{id}' may have recorded or authorized usage in '{root}' at or after {at}, so it cannot leave at \
                  that time; the earliest possible date is {free_from}"
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

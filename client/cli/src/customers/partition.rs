@@ -186,7 +186,11 @@ impl Build<'_> {
     async fn put_endpoints(&mut self, drift: &Drift, client: &Client) -> Result<(), Error> {
         for (endpoint, (entry, off)) in self.partition.endpoints.iter().zip(&drift.endpoints) {
             let EndpointDocument { name, url, types, customer } = endpoint;
-            let (url, types, customer) = (url.clone(), types.clone(), customer.clone());
+            // The document states the whole endpoint, so a filter that it lacks is removed.
+            let no_filter = (entry.current.is_some() && entry.differs()).then(|| "*".to_owned());
+            let types = if types.is_empty() { Vec::from_iter(no_filter.clone()) } else { types.clone() };
+            let (url, customer) =
+                (url.clone(), no_filter.filter(|_| customer.is_empty()).unwrap_or_else(|| customer.clone()));
             let request = PutEndpointRequest { name: name.clone(), url, types, customer, round: 0, off: *off };
             if entry.differs() {
                 client.put_endpoint(request).await?;

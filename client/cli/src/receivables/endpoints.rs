@@ -5,7 +5,6 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     Endpoint, EndpointRequest, EndpointsReply, ListEndpointsRequest, PutEndpointRequest, ReplayRequest,
 };
-use reckoner_shard::base::id::AccountId;
 
 use crate::output::Out;
 use crate::{Exit, Globals};
@@ -23,9 +22,9 @@ pub enum EndpointsCommand {
         /// Include only events of these types. A trailing * matches any text, as in 'payment.*'
         #[arg(long = "type", value_name = "TYPE", num_args = 1.., value_delimiter = ',')]
         types: Vec<String>,
-        /// Send only this customer's events
+        /// Send only this customer's events. '*' removes the filter
         #[arg(long, value_name = "ACCOUNT")]
-        customer: Option<AccountId>,
+        customer: Option<String>,
         /// Version of the signing secret. Set a higher number to rotate the secret. Webhooks are then signed with both
         /// the old and the new secret for 24 hours
         #[arg(long, value_name = "N")]
@@ -57,10 +56,10 @@ pub async fn run(command: EndpointsCommand, globals: &Globals, out: &Out) -> Res
     let client = globals.connect().await?;
     match command {
         EndpointsCommand::Put { name, url, types, customer, round, off } => {
-            // An option that is left out must not send a receiver more than it got before.
+            // A node of release 0.3.0 would drop the filters that are left out.
             let known = client.list_endpoints(ListEndpointsRequest {}).await?.endpoints;
-            let known = known.into_iter().find(|own| own.name == name).unwrap_or_default();
-            let (customer, round) = (customer.map_or(known.customer, |id| id.to_string()), round.unwrap_or(0));
+            let known = known.into_iter().find(|endpoint| endpoint.name == name).unwrap_or_default();
+            let (customer, round) = (customer.unwrap_or(known.customer), round.unwrap_or(0));
             let types = if types.is_empty() { known.types } else { types };
             let endpoint = client.put_endpoint(PutEndpointRequest { name, url, types, customer, round, off }).await?;
             if out.is_json() {

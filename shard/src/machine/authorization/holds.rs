@@ -1,7 +1,7 @@
 //! The holds and authorization numbers of one slot. Holds are also added up by counter, so that a round costs the same
 //! however many a customer has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -105,9 +105,47 @@ impl HoldTable {
         holds.map(|(_, hold)| &**hold).filter(move |hold| now < hold.expires)
     }
 
-    /// The latest time for which a customer has a hold.
-    pub fn latest_time(&self, customer: u32, now: Timestamp) -> Option<Timestamp> {
-        self.of_customer(customer, now).map(|hold| hold.counter.time).max()
+    /// The latest time for which a customer, or one of its accounts, has a hold.
+    pub fn latest_time(&self, customer: u32, account: Option<&AccountId>, now: Timestamp) -> Option<Timestamp> {
+        let holds = self.of_customer(customer, now).map(|hold| &hold.counter);
+        holds
+            .filter(|counter| account.is_none_or(|account| counter.account == *account))
+            .map(|counter| counter.time)
+            .max()
+    }
+
+    /// The meters on which a customer has holds.
+    pub fn meters(&self, customer: u32) -> BTreeSet<MeterId> {
+        let rows = self.totals.from(|key| key.0 < customer).take_while(|(key, _)| key.0 == customer);
+        rows.map(|((_, counter), _)| counter.meter.clone()).collect()
+    }
+
+    /// The holds of an event on these meters, if it has several. Their ids are `<event>/<meter>`.
+    pub fn parts_of(
+        &self,
+        (customer, producer, event): (u32, &str, &[u8]),
+        meters: &BTreeSet<MeterId>,
+    ) -> Vec<HoldKey> {
+        let part = |meter: &MeterId| {
+            let id = [event, b"/", meter.as_str().as_bytes()].concat();
+            let key = (customer, (id.len() <= NAME_BYTES_MAX).then(|| key_of(producer, customer, &id))?);
+            self.holds.get(&key).is_some_and(|hold| hold.counter.meter == *meter).then_some(key)
+        };
+        meters.iter().filter_map(part).collect()
+    }
+
+    /// Releases the holds that counted records leave of their events, because they lack some of the held meters.
+    /// Each record comes with its customer and its meter.
+    pub fn release_other_parts(&mut self, producer: &str, records: &[(u32, &[u8], MeterId)]) {
+        let mut meters = BTreeMap::new();
+        for (customer, id, meter) in records {
+            let meters = meters.entry(*customer).or_insert_with(|| self.meters(*customer));
+            let event = id.strip_suffix(meter.as_str().as_bytes()).and_then(|rest| rest.strip_suffix(b"/"));
+            let whole = event.map(|event| (*customer, key_of(producer, *customer, event)));
+            for key in self.parts_of((*customer, producer, event.unwrap_or(id)), meters).into_iter().chain(whole) {
+                self.remove(&key);
+            }
+        }
     }
 
     /// A customer's holds by counter.

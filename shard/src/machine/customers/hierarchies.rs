@@ -60,6 +60,7 @@ impl State {
         let current = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].wave());
         self.check_wave(&document, current)?;
         let is_plain = known.is_some_and(|plain| plain.own_hierarchy().is_none());
+        let machine = self.machine;
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
         let digest = *blake3::hash(bytes).as_bytes();
@@ -80,7 +81,7 @@ impl State {
         let before = if document.partial { Arc::new(row.hierarchy.excerpt(&document)?) } else { row.hierarchy.clone() };
         let open = row.cycles.open;
         let running = open.max(before.calendar.cycle_at(stamp));
-        let free_from = |account: &AccountId| free_from(live, number, account, stamp);
+        let free_from = |account: &AccountId| free_from(live, number, account, (stamp, machine));
         let hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
         live.data.transfers().check(&hierarchy)?;
         check_paid_ahead(row, &before, &hierarchy)?;
@@ -522,18 +523,24 @@ pub(in crate::machine) fn set_checked(live: &mut LiveSlot, member: u32, checked:
     }
 }
 
-/// First instant from which on nothing of the account has been counted, to the cycle; `None` = it has no series.
+/// First instant from which on nothing of the account has been counted or held, to the cycle. `None` if it has
+/// neither series nor holds.
 pub(in crate::machine) fn free_from(
     live: &LiveSlot,
     root: u32,
     account: &AccountId,
-    stamp: Timestamp,
+    (stamp, machine): (Timestamp, u32),
 ) -> Option<Timestamp> {
     let data = &live.data;
-    let member = data.series.member_in(&live.series_index, account.as_str(), root)?;
+    let member = data.series.member_in(&live.series_index, account.as_str(), root);
+    let holds = data.holds.as_ref().filter(|_| supports(machine, Feature::BindingHolds));
+    let held = holds.and_then(|holds| holds.latest_time(root, Some(account), stamp));
+    if member.is_none() && held.is_none() {
+        return None;
+    }
     let cycles = &data.roots.row(root).cycles;
-    let mut latest: Option<CycleId> = None;
-    for number in data.series.series_of(member) {
+    let mut latest = held.map(|time| cycles.calendar.cycle_at(time));
+    for number in member.into_iter().flat_map(|member| data.series.series_of(member)) {
         // What is archived was counted before the open cycle.
         latest = latest.max(Some(cycles.open.previous()));
         for cycle in cycles.counting(stamp) {

@@ -51,7 +51,7 @@ impl State {
     }
 
     fn end_membership(&mut self, transfer: &AccountTransfer) -> Result<Done, Refusal> {
-        let stamp = self.stamp;
+        let (stamp, machine) = (self.stamp, self.machine);
         let (live, number) = self.root_mut(&transfer.from)?;
         let row = live.data.roots.row(number);
         if is_done(&row.jobs, &cancelled(transfer)) {
@@ -70,7 +70,7 @@ impl State {
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         check_no_run(row)?;
-        let free = free_from(live, number, &transfer.account, stamp);
+        let free = free_from(live, number, &transfer.account, (stamp, machine));
         let mut hierarchy = live.data.roots.row(number).hierarchy.clone();
         Arc::make_mut(&mut hierarchy).let_go(&transfer.account, transfer.at, free)?;
         let transfers = live.data.transfers_mut();

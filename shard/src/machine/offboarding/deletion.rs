@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::Cycles;
 use crate::books::payer::Payer;
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::set_checked;
 use crate::machine::customers::root_row::NO_DOCUMENT;
+use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, SlotData};
 
-/// Answers the number of payment methods that were removed.
-pub(super) fn delete(live: &mut LiveSlot, number: u32) -> Result<Done, Refusal> {
+/// Answers the number of payment methods that were removed. The tombstone keeps the time `at` as its end.
+pub(super) fn delete(live: &mut LiveSlot, number: u32, at: Option<Timestamp>) -> Result<Done, Refusal> {
     let payers: Vec<Payer> = live.data.books.payers_of(number).map(|(_, payer)| payer.unpack()).collect();
     check_unused(&live.data, number, &payers)?;
 
@@ -24,7 +25,9 @@ pub(super) fn delete(live: &mut LiveSlot, number: u32) -> Result<Done, Refusal> 
     let (name, newest) = (row.hierarchy.root.clone(), row.newest);
     // The tombstone's first cycle is the earliest in which its name can be used again.
     let reusable_from = row.cycles.carried.as_ref().map_or(CycleId::FIRST, |carried| carried.until);
-    (row.hierarchy, row.cycles) = (Arc::new(row.hierarchy.tombstone()), Arc::new(Cycles::new(reusable_from)));
+    let (mut hierarchy, mut cycles) = (row.hierarchy.tombstone(), Cycles::new(reusable_from));
+    (hierarchy.ends_on, cycles.ends_on) = (at, at);
+    (row.hierarchy, row.cycles) = (Arc::new(hierarchy), Arc::new(cycles));
     (row.document, row.contracts, row.jobs) = (NO_DOCUMENT, Arc::default(), Arc::default());
     (row.residence, row.location, row.past_grants) = Default::default();
     live.data.roots.unlist(number);
@@ -69,6 +72,16 @@ impl SlotData {
         let tombstones = self.roots.tombstones().filter(|row| row.hierarchy.root == *name);
         let members = tombstones.flat_map(|row| self.series.members_from(row.newest));
         members.map(|member| &self.series.members[member as usize].account).collect()
+    }
+}
+
+impl View {
+    /// Earlier events under this name belong to a deleted customer.
+    pub fn name_free_since(&self, name: &AccountId) -> Timestamp {
+        let tombstones = self.slot_of_root(name).into_iter().flat_map(|data| data.roots.tombstones());
+        let deleted =
+            tombstones.filter(|row| row.hierarchy.root == *name).filter_map(|row| row.hierarchy.ends_on).max();
+        deleted.map_or(Timestamp::FIRST, |at| Timestamp(at.0 + 1))
     }
 }
 

@@ -6,7 +6,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{DAY, Timestamp};
 use crate::machine::command::{Done, Effect};
-use crate::machine::state::{State, unknown_root};
+use crate::machine::state::{SlotData, State, unknown_root};
 use crate::placement::slot_of;
 
 impl State {
@@ -19,7 +19,7 @@ impl State {
             let detail = "this request needs every node to run this release; finish the upgrade first";
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
-        let (slot, now) = (slot_of(root.as_str()), self.stamp);
+        let (slot, now, machine) = (slot_of(root.as_str()), self.stamp, self.machine);
         self.check_owned(slot)?;
         let live = self.slots[usize::from(slot.0)].as_mut().ok_or_else(|| unknown_root(root))?;
         if *action == OffboardingAction::Delete && !live.data.deleted_accounts(root).is_empty() {
@@ -32,16 +32,35 @@ impl State {
             return Err(Refusal::new(Reason::CloseOldestFirst, detail));
         }
 
+        let is_complete = supports(machine, Feature::CompleteOffboarding);
+        if is_complete && matches!(action, OffboardingAction::Delete | OffboardingAction::Erase) {
+            check_nothing_to_bill(&live.data, number, now)?;
+        }
+
         match action {
             OffboardingAction::EndOn(day) => {
                 end::set_end(live, number, Some(Timestamp(i64::from(day.0).saturating_mul(DAY))), now)
             }
-            OffboardingAction::EndNow => end::end_now(live, number, now),
+            OffboardingAction::EndNow => end::end_now(live, number, (now, machine)),
             OffboardingAction::WithdrawEnd => end::set_end(live, number, None, now),
-            OffboardingAction::Delete => {
-                deletion::delete(live, number).inspect(|_| _ = self.erase_profile(slot, number))
-            }
+            OffboardingAction::Delete => deletion::delete(live, number, is_complete.then_some(now))
+                .inspect(|_| _ = self.erase_profile(slot, number)),
             OffboardingAction::Erase => self.erase(slot, number, effects),
         }
     }
+}
+
+/// Rejects the removal of a customer whose authorized, unpriced or unbillable usage may still be charged.
+fn check_nothing_to_bill(data: &SlotData, number: u32, now: Timestamp) -> Result<(), Refusal> {
+    let root = &data.roots[number];
+    let held = data.holds.iter().flat_map(|holds| holds.of_customer(number, now)).map(|hold| hold.expires).max();
+    let held = held.map(|expires| format!("authorized usage; settle or release it, or wait until {expires}"));
+    let unpriced = data.unpriced_cycles().find(|(customer, ..)| *customer == root.name());
+    let unpriced =
+        unpriced.map(|(_, cycle, _)| format!("unpriced usage in {cycle}; bill or dismiss it with 'bills unpriced'"));
+    let unbillable = root.cycles().unbillable.keys().next().map(|cycle| {
+        format!("charges in {cycle} that cannot be computed; correct its documents, and run 'bills issue'")
+    });
+    let Some(obstacle) = held.or(unpriced).or(unbillable) else { return Ok(()) };
+    Err(Refusal::new(Reason::InUse, format!("customer '{}' cannot be removed, because it has {obstacle}", root.name())))
 }

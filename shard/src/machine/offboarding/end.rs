@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::account::document::check_end_date;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{DAY, Timestamp};
 use crate::books::day::Day;
 use crate::machine::command::Done;
@@ -12,14 +13,18 @@ use crate::machine::customers::hierarchies::add_members;
 use crate::machine::customers::root_row::NO_DOCUMENT;
 use crate::machine::state::{LiveSlot, RootRow, SlotData};
 
-/// Ends a customer today, or tomorrow if today has to be billed. An end date that has come stays as it is.
-pub(super) fn end_now(live: &mut LiveSlot, number: u32, now: Timestamp) -> Result<Done, Refusal> {
+/// Sets the end date to tomorrow, so that today's usage can still arrive. The caller then closes the last cycle. An end
+/// date that has come stays as it is.
+pub(super) fn end_now(live: &mut LiveSlot, number: u32, (now, machine): (Timestamp, u32)) -> Result<Done, Refusal> {
     let row = live.data.roots[number].row();
     if row.cycles.has_ended() || row.hierarchy.end_reached(now).is_some() {
         return Ok(Done::Unchanged);
     }
     let today = Day::of(row.hierarchy.calendar.local(now));
-    let day = earliest_end(&live.data, &row, now).0.clamp(today.start(), today.plus(1).start());
+    let day = match supports(machine, Feature::CompleteOffboarding) {
+        true => today.plus(1).start(),
+        false => earliest_end(&live.data, &row, now).0.clamp(today.start(), today.plus(1).start()),
+    };
     set_end(live, number, Some(day), now)
 }
 
@@ -93,7 +98,7 @@ fn earliest_end(data: &SlotData, row: &RootRow, now: Timestamp) -> (Timestamp, S
     let used = last_day_with_usage(data, row, now)
         .map(|day| (day.plus(1).start(), format!("it has usage dated {day} or later")));
     let customer = data.root_number(&row.hierarchy.root).ok();
-    let held = data.holds.as_ref().zip(customer).and_then(|(holds, customer)| holds.latest_time(customer, now));
+    let held = data.holds.as_ref().zip(customer).and_then(|(holds, customer)| holds.latest_time(customer, None, now));
     let held = held.map(|time| Day::of(calendar.local(time)));
     let held = held.map(|day| (day.plus(1).start(), format!("it has authorized usage dated {day}")));
     billed.into_iter().chain(used).chain(held).fold(start, Ord::max)

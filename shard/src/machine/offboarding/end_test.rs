@@ -103,20 +103,21 @@ fn a_customer_leaves_in_mid_month() {
         store.shard.stamp = time("2024-12-11T09:00:00Z");
         assert_eq!(send(store, name, meter, 100, "2024-12-05"), "1 accepted");
         assert_eq!(act(store, OffboardingAction::EndNow), Ok(Done::Changed));
-        assert_eq!(send(store, name, meter, 1, "2024-12-11"), "1 TOO_FAR_AHEAD");
+        assert_eq!(send(store, name, meter, 50, "2024-12-11T08:00:00Z"), "1 accepted");
+        assert_eq!(send(store, name, meter, 1, "2024-12-12"), "1 TOO_FAR_AHEAD");
 
-        // Three months were still open. December: 31 * 10 / 31 + 100 * 0.10.
-        assert_eq!(run_until(store, "2024-12-11T09:00:00Z"), money(&["31", "31", "31", "20"]));
+        // Three months were still open. December: 31 * 11 / 31 + 150 * 0.10.
+        assert_eq!(run_until(store, "2024-12-12"), money(&["31", "31", "31", "26"]));
         store.restart();
         assert_eq!(run_until(store, "2024-12-20"), []);
         for at in ["2024-12-20", "2025-01-02"] {
             assert_eq!(send(store, name, meter, 700, at), "1 TOO_FAR_AHEAD");
         }
         assert_eq!(
-            [act(store, OffboardingAction::EndNow), end_on(store, "2024-12-11")],
+            [act(store, OffboardingAction::EndNow), end_on(store, "2024-12-12")],
             [const { Ok(Done::Unchanged) }; 2]
         );
-        assert_eq!(end_on(store, "2024-12-12"), Err(Reason::CycleClosed));
+        assert_eq!(end_on(store, "2024-12-13"), Err(Reason::CycleClosed));
         assert_eq!(act(store, OffboardingAction::WithdrawEnd), Err(Reason::CycleClosed));
         assert_eq!(store.shard.state.due(time("2030-01-01"), 9), []);
     }

@@ -67,6 +67,7 @@ fn a_new_customer_inherits_nothing_from_a_deleted_one() {
             assert_eq!(end_on(store, "2024-09-11"), Err(Reason::UnknownCustomer));
             assert_eq!((store.shard.state.totals().hierarchies, store.shard.state.view().roots().count()), (0, 0));
             assert_eq!(store.shard.state.due(time("2030-01-01"), 9), []);
+            assert!(store.shard.state.view().name_free_since(&account("acme")) > time("2024-09-01"));
             store.restart();
         }
 

@@ -17,7 +17,7 @@ pub struct OffboardingRequest {
 pub enum OffboardingAction {
     /// Sets the first day without service.
     EndOn(Day),
-    /// Ends the customer today, or tomorrow if today has to be billed.
+    /// Makes today the last day of service.
     EndNow,
     WithdrawEnd,
     /// Answers the number of payment methods that it removed, as does `Erase`.

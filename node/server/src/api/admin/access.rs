@@ -44,7 +44,7 @@ pub struct AccessService(pub Arc<Context>);
 
 impl AccessService {
     /// The tokens that have not ended and whose grants are wanted, by name.
-    async fn live(&self, is_wanted: impl Fn(&Grant) -> bool) -> Result<Vec<Token>, ApiError> {
+    pub(in crate::api) async fn live(&self, is_wanted: impl Fn(&Grant) -> bool) -> Result<Vec<Token>, ApiError> {
         calls::latest_map(&self.0).await?;
         let (state, now) = (self.0.meta.state(), caller::token_time(&self.0).0);
         let live =
@@ -252,7 +252,7 @@ fn is_for(link: &Token, customer: &str) -> bool {
     link.grant.as_ref().is_some_and(|own| own.customers.iter().any(|name| name == customer))
 }
 
-fn is_link(grant: &Grant) -> bool {
+pub(in crate::api) fn is_link(grant: &Grant) -> bool {
     grant.roles().any(|role| role == Role::Customer)
 }
 

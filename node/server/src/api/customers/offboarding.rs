@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::offboarding::Offboarding;
 use reckoner_sdk::proto::{
-    DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, RemovalReply,
+    DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, Grant, RemovalReply,
 };
+use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::books::day::Day;
@@ -20,15 +22,19 @@ use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::retained_data;
-use crate::api::admin::access::AccessService;
+use crate::api::admin::access::{AccessService, is_link};
 use crate::api::invoicing::bills::deadline_of;
 use crate::api::invoicing::{close, issued};
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::drive::archive::erasure;
+use crate::drive::receivables::provider_book::change_tables;
+use crate::gate::audit;
 use crate::gate::caller::{self, Caller};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
+use crate::tables::access_rows::{Change, TokenIds};
+use crate::tables::commerce::CommerceChange;
 
 /// Serves the calls of `offboarding.proto`.
 pub struct OffboardingService(pub Arc<Context>);
@@ -145,7 +151,17 @@ async fn remove(
     deadline: Instant,
 ) -> Result<RemovalReply, ApiError> {
     let root = wire::account_in(customer)?;
+    let is_deletion = action == OffboardingAction::Delete;
+    if is_deletion {
+        check_no_charges(context, &root).await?;
+        tokens_of(context, customer).await?;
+    }
     let done = execute(context, &root, action, deadline).await?;
+    if is_deletion {
+        // The next customer of this name must not inherit access, even if the caller hangs up now.
+        let revoked = task::spawn(revoke_access(context.clone(), customer.to_owned())).await;
+        revoked.map_err(|error| ApiError::unavailable(error.to_string()))??;
+    }
     let links = AccessService(context.clone()).revoke_links_of(caller, customer).await?.len() as u32;
     let view = view_of(context, &root).await?;
     release_accounts(context, &view, &root).await?;
@@ -161,6 +177,54 @@ async fn remove(
     let payment_methods = if let Done::Count(count) = done { count } else { 0 };
     let remains = retained_data::list(context, &view, &root);
     Ok(RemovalReply { verdict: verdict.to_owned(), payment_methods, links, remains })
+}
+
+/// Rejects the deletion of a customer whose fees or minimums are not billed yet. The shard checks usage and bills.
+async fn check_no_charges(context: &Arc<Context>, root: &AccountId) -> Result<(), ApiError> {
+    let read = wire::read_of(context, root, None).await?.1;
+    let Ok(cycles) = read.view.cycles(root) else { return Ok(()) };
+    let now = caller::now(context);
+    for cycle in cycles.counting(now).filter(|cycle| *cycle <= cycles.calendar.cycle_at(now)) {
+        let estimates = issued::estimate(context, &read, root, "", Some(cycle)).await?;
+        if estimates.iter().any(|(_, bill)| bill.payable > Money::ZERO) {
+            let detail = format!(
+                "customer '{root}' cannot be deleted, because it has unbilled charges in {cycle}; end it with \
+                 'customers end', and then remove its personal data with 'customers erase'"
+            );
+            return Err(Refusal::new(Reason::InUse, detail).into());
+        }
+    }
+    Ok(())
+}
+
+/// The ids of the tokens that name a customer. Rejects one that other customers need too.
+async fn tokens_of(context: &Arc<Context>, customer: &str) -> Result<Vec<String>, ApiError> {
+    let names = |grant: &Grant| !is_link(grant) && grant.customers.iter().any(|name| name == customer);
+    let tokens = AccessService(context.clone()).live(names).await?;
+    if let Some(shared) =
+        tokens.iter().find(|token| token.grant.as_ref().is_some_and(|grant| grant.customers.len() > 1))
+    {
+        let detail = format!(
+            "customer '{customer}' cannot be deleted, because token '{}' names it with other customers and would reach \
+             the next customer of this name; replace that token first",
+            shared.name
+        );
+        return Err(Refusal::new(Reason::InUse, detail).into());
+    }
+    Ok(tokens.into_iter().map(|token| token.id).collect())
+}
+
+/// Revokes the tokens and removes the webhook endpoints of a deleted customer.
+async fn revoke_access(context: Arc<Context>, customer: String) -> Result<(), ApiError> {
+    let ids = tokens_of(&context, &customer).await?;
+    if !ids.is_empty() {
+        audit::change(&context, Change::Revoke(TokenIds { ids })).await?;
+    }
+    let state = context.meta.state();
+    for (name, _) in state.commerce().endpoints.iter().filter(|(_, endpoint)| endpoint.customer == customer) {
+        change_tables(&context, &CommerceChange::RemoveEndpoint(name.clone())).await?;
+    }
+    Ok(())
 }
 
 /// Removes the accounts of a deleted customer from the directory, which is spread over all shards.

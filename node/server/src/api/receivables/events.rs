@@ -41,6 +41,9 @@ const READS_MAX: usize = 256;
 /// The least rise of an hour that is a burst, unless its watch says otherwise.
 const BURST_FLOOR: Money = Money(10 * Money::ONE.0);
 
+/// Removes a filter of an endpoint.
+const NO_FILTER: &str = "*";
+
 /// The service of events.
 pub struct EventsService(pub Arc<Context>);
 
@@ -100,6 +103,20 @@ impl Events for EventsService {
         }
         check_types(&types)?;
 
+        // An omitted filter must not send a receiver more than it got before.
+        calls::latest_map(&self.0).await?;
+        let known = self.0.meta.state().commerce().endpoints.get(&name).cloned();
+        let types = match &known {
+            _ if types == [NO_FILTER] => Vec::new(),
+            Some(known) if types.is_empty() => known.types.clone(),
+            _ => types,
+        };
+        let customer = match &known {
+            _ if customer == NO_FILTER => String::new(),
+            Some(known) if customer.is_empty() => known.customer.clone(),
+            _ => customer,
+        };
+
         // A mistyped customer would get an endpoint that is never called.
         if let Some(root) = optional::<AccountId>("customer", &customer)? {
             let found = self.0.client.resolve(vec![customer.clone()], true).await.map_err(ApiError::of_client)?;
@@ -109,7 +126,7 @@ impl Events for EventsService {
         }
 
         // An endpoint can be paused even where its name no longer leads anywhere.
-        let is_known = self.0.meta.state().commerce().endpoints.get(&name).is_some_and(|own| own.url == url);
+        let is_known = known.is_some_and(|known| known.url == url);
         if !(off && is_known) {
             self.0.webhooks.check(&url).await.map_err(ApiError::invalid)?;
         }
@@ -190,7 +207,7 @@ pub(super) fn position_of(context: &Context, id: &str) -> Option<(Slot, u64)> {
 async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<ListEventsReply, ApiError> {
     let ListEventsRequest { customer, after, types, from, until, page_token } = &request;
     check_types(types)?;
-    let since = optional("from", from)?.map_or(Timestamp::FIRST, Day::start);
+    let mut since = optional("from", from)?.map_or(Timestamp::FIRST, Day::start);
     let until = optional("until", until)?.map_or(Timestamp::END, Day::start);
     let (first, read_to) = page_token.split_once('-').unwrap_or((page_token, "0"));
     let place = if first.is_empty() { Some((0, *after)) } else { first.parse().ok().zip(read_to.parse().ok()) };
@@ -200,6 +217,7 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
         Some(root) => {
             let view = wire::read_of(context, &root, None).await?.1.view;
             view.hierarchy(&root)?;
+            since = since.max(view.name_free_since(&root));
             (view, vec![slot_of(customer)])
         }
         None if request.after > 0 => {

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::notify::event::Event;
 use reckoner_shard::books::notify::feed::{Feed, LaneFailure, LaneProgress};
+use reckoner_shard::placement::slot_of;
 use tokio::time::Instant;
 
 use super::provider_book;
@@ -72,6 +73,15 @@ pub async fn turn(
     let before_replay = lane.replayed_from.map_or(u64::MAX, |from| from.saturating_sub(1));
     let (since, last) =
         if lane.delivered < before_replay { (endpoint.since, before_replay) } else { (Timestamp::FIRST, u64::MAX) };
+
+    // Earlier events under its customer's name belong to a deleted customer.
+    let since = match AccountId::new(&endpoint.customer) {
+        Ok(customer) if slot_of(customer.as_str()) == slot => {
+            let view = shard.view(Some(slot)).await.map_err(|error| error.to_string())?.view;
+            since.max(view.name_free_since(&customer))
+        }
+        _ => since,
+    };
 
     // Whatever types it has chosen, it may get some of them again after a restore.
     let restored = (!endpoint.types.is_empty()).then(|| "feed.restored".to_owned());

@@ -64,8 +64,7 @@ pub struct AutoTopUpDocument {
     /// The most automatic top-ups in one billing cycle, from 1 to 31. Default: 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// If true, the payer's card is charged first, and the balance rises only when the payment succeeds.
-    /// Default: false.
+    /// A payer with a card always pays first. If true, a payer without one gets no top-up. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_payment: bool,
 }

@@ -55,7 +55,7 @@ pub enum GrantCommand {
         /// Amount to add, in the catalogue's currency
         #[arg(long)]
         amount: String,
-        /// Charge the payer's card first, and add the amount only if the payment succeeds
+        /// Require a card, and do not wait for its payment. A payer with a card always pays first
         #[arg(long)]
         after_payment: bool,
     },
@@ -75,7 +75,7 @@ pub enum GrantCommand {
         /// Stop the automatic top-ups
         #[arg(long, conflicts_with_all = ["amount", "below", "limit"])]
         stop: bool,
-        /// Charge the payer's card first, and add each top-up only if its payment succeeds
+        /// Require a card. A payer with a card always pays for each top-up first
         #[arg(long, conflicts_with = "stop")]
         after_payment: bool,
     },

@@ -38,6 +38,8 @@ pub struct DueQuestion {
     pub again: Vec<AccountId>,
     pub is_sweep: bool,
     pub with_thresholds: bool,
+    /// Customers whose automatic top-up or threshold bill has failed.
+    pub failed: Vec<AccountId>,
 }
 
 /// The work that a leader has to start.
@@ -58,10 +60,11 @@ pub struct DueNow {
 
 pub(super) fn find_due(
     state: &mut State,
-    DueQuestion { now, max, again, is_sweep, with_thresholds }: DueQuestion,
+    DueQuestion { now, max, again, is_sweep, with_thresholds, failed }: DueQuestion,
     folds: &Folds,
 ) -> DueNow {
     again.iter().for_each(|root| state.look_again(root));
+    failed.iter().for_each(|root| state.repeat_spend_check(root));
     let has_room = folds.running() < RUNNING_FOLDS_MAX;
     state.limit_unpacking(Some(if has_room { max.div_ceil(UNPACKED_SHARE) } else { 0 }));
     let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };

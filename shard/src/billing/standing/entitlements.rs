@@ -1,6 +1,6 @@
 //! The plans, features and caps that a customer has at one time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
@@ -59,12 +59,21 @@ impl<'a> CurrentEntitlements<'a> {
         let of_contract = contract.entitlements.as_deref();
         let negotiated = of_contract.map_or(&[][..], |entitlements| &entitlements.caps);
         let mut caps = Vec::from_iter(negotiated.iter().map(|cap| CurrentCap { cap, subscription: None }));
-        for (subscription, phase) in &plans {
+        let idle = idle_plans((contract, catalogue, hierarchy), &plans, time);
+        for (subscription, phase) in plans.iter().chain(&idle) {
             let of_plan = phase.plan.entitlements.iter().flat_map(|entitlements| &entitlements.caps);
             let kept = of_plan.filter(|cap| negotiated.iter().all(|other| other.id != cap.id));
             caps.extend(kept.map(|cap| CurrentCap { cap, subscription: Some(subscription) }));
         }
         CurrentEntitlements { plans, caps, of_contract, until }
+    }
+
+    /// Adds the caps of another moment.
+    pub(crate) fn add_caps(&mut self, other: CurrentEntitlements<'a>) {
+        let key =
+            |current: &CurrentCap<'a>| (current.subscription.map(|plan| &plan.id), &current.cap.id, current.cap.limit);
+        let known = BTreeSet::from_iter(self.caps.iter().map(key));
+        self.caps.extend(other.caps.into_iter().filter(|current| !known.contains(&key(current))));
     }
 
     pub(crate) fn has_unfunded_cap(&self) -> bool {
@@ -85,6 +94,37 @@ impl<'a> CurrentEntitlements<'a> {
         features.extend(negotiated.map(|(name, value)| (name.as_str(), *value)));
         features
     }
+}
+
+/// The latest and the next plans of each subscriber that has no running one. Their caps apply, or the time without a
+/// plan would allow unlimited usage at list prices.
+fn idle_plans<'a>(
+    (contract, catalogue, hierarchy): (&'a Contract, &'a Catalogue, &Hierarchy),
+    running: &[(&'a Subscription, Phase<'a>)],
+    time: Timestamp,
+) -> Vec<(&'a Subscription, Phase<'a>)> {
+    let served = BTreeSet::from_iter(running.iter().map(|(subscription, _)| subscription.who.account()));
+    if served.contains(&hierarchy.root) {
+        return Vec::new();
+    }
+    let mut idle = Vec::new();
+    for (subscription, plan) in contract.plans() {
+        let account = subscription.who.account();
+        if served.contains(account) || *account == hierarchy.root && !served.is_empty() {
+            continue;
+        }
+        let phases = timeline(plan, &subscription.span, catalogue, &hierarchy.calendar);
+        let gap =
+            |phase: &Phase<'_>| phase.span.from.0.saturating_sub(time.0).max(time.0.saturating_sub(phase.span.end().0));
+        let nearest = phases.into_iter().min_by_key(gap);
+        idle.extend(nearest.map(|phase| ((account, time < phase.span.from), gap(&phase), subscription, phase)));
+    }
+    let mut shortest = BTreeMap::new();
+    for (side, gap, ..) in &idle {
+        shortest.entry(*side).and_modify(|known: &mut i64| *known = (*known).min(*gap)).or_insert(*gap);
+    }
+    idle.retain(|(side, gap, ..)| shortest[side] == *gap);
+    Vec::from_iter(idle.into_iter().map(|(.., subscription, phase)| (subscription, phase)))
 }
 
 impl CurrentCap<'_> {

@@ -1,6 +1,7 @@
 //! A subscription change or a top-up that waits for its payment. Unless spare money pays it, the card is charged first,
 //! and the entry that reports the payment also makes the change. A declined card therefore needs no credit note.
 
+use super::instrument::Instrument;
 use super::payment::{Direction, Payment, PaymentState, Route};
 use super::reference::Reference;
 use crate::base::calendar::Calendar;
@@ -8,6 +9,7 @@ use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
+use crate::books::day::Day;
 use crate::books::ledger::{ItemKey, PaymentId};
 use crate::books::notify::event::EventKind;
 use crate::books::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
@@ -78,14 +80,26 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Whether a purchase can be made without anyone asking for it. A card that has declined it gets one try a day.
-    pub(crate) fn may_buy_automatically(mut self, purchase: &Purchase) -> bool {
+    /// Whether a purchase that nobody has asked for can begin now, which it cannot while another one waits. A card
+    /// that has declined it gets one try a day.
+    pub(crate) fn may_buy_automatically(mut self, purchase: &Purchase) -> Result<bool, Refusal> {
+        if self.payer.purchase.is_some() {
+            return Ok(false);
+        }
         let (card, reference) = (self.payer.collector(purchase.currency, self.today), Some(purchase.reference()));
         let was_tried = |payment: &Payment| {
             (payment.day, &payment.reference) == (self.today, &reference)
                 && payment.instrument.as_ref().map(|(_, means)| means) == card.map(|card| &card.means)
+                // A payment that was recovered after a restore is waiting for this purchase.
+                && self.payer.lost_purchases().all(|(lost, _)| lost.id != payment.id)
         };
-        self.payer.purchase.is_none() && !self.payer.payments.iter().any(was_tried) && self.buy(purchase).is_ok()
+        if self.payer.payments.iter().any(was_tried) {
+            let name = self.around.name;
+            return Err(invalid(format!(
+                "the card of payer '{name}' failed today and is tried again tomorrow; add another card"
+            )));
+        }
+        self.buy(purchase).map(|()| true)
     }
 
     fn charge_card(&mut self, reference: Reference, amount: (Money, Currency)) -> Result<PaymentId, Refusal> {
@@ -93,8 +107,8 @@ impl Session<'_> {
         let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
         let card = card.ok_or_else(|| {
             invalid(format!(
-                "the first usable payment method of payer '{name}' must be a card, because --after-payment charges a \
-                 card first; add a card"
+                "this purchase is paid in advance by card, but payer '{name}' has no working card as its first payment \
+                 method; add a card"
             ))
         })?;
         let instrument = (card.name.clone(), card.means.clone());
@@ -197,6 +211,12 @@ impl Session<'_> {
 }
 
 impl Payer {
+    /// Whether a bill would be charged to a card. A card that has stopped working counts, unless a mandate replaces it.
+    pub(crate) fn pays_by_card(&self, currency: Currency, today: Day) -> bool {
+        let is_card = |instrument: &Instrument| Route::of(&instrument.means) == Route::Provider;
+        self.collector(currency, today).map_or_else(|| self.instruments.iter().any(is_card), is_card)
+    }
+
     fn payment_of(&self, waiting: &WaitingPurchase) -> Option<&Payment> {
         self.payment(waiting.payment?)
     }

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use super::change::{HoldAction, HoldChange};
 use super::holds::{HOLDS_PER_SLOT_MAX, Hold, HoldTable, UnheldRecords};
+use super::screening::{BUCKET_LENGTH_MIN, is_member};
 use crate::base::id::{AccountId, NAME_BYTES_MAX, Slot};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
+use crate::base::time::Timestamp;
 use crate::machine::command::{Done, Effect, SegmentVerdict, UsageNotes, Verdict};
 use crate::machine::metering::ingest::check_leaving;
 use crate::machine::state::{LiveSlot, State, unknown_root};
@@ -29,16 +32,26 @@ impl State {
             HoldAction::Release { id, .. } if id.len() > NAME_BYTES_MAX => Ok(Done::Unchanged),
             HoldAction::Release { producer, id } => {
                 let key = (customer, key_of(producer.as_str(), customer, id.as_bytes()));
-                if table.and_then(|table| table.get(&key, now)).is_none() {
-                    return Ok(Done::Unchanged);
+                let Some(table) = table else { return Ok(Done::Unchanged) };
+                let mut keys = vec![key];
+                if supports(self.machine, Feature::BindingHolds) {
+                    keys.extend(table.parts_of((customer, producer.as_str(), id.as_bytes()), &table.meters(customer)));
                 }
-                self.holds_mut(slot).remove(&key);
-                Ok(Done::Changed)
+                keys.retain(|key| table.get(key, now).is_some());
+                keys.iter().for_each(|key| drop(self.holds_mut(slot).remove(key)));
+                Ok(if keys.is_empty() { Done::Unchanged } else { Done::Changed })
             }
             HoldAction::Authorize { number, holds, usage, searched } => {
                 if number.is_some_and(|seen| seen != table.map_or(0, |table| table.number(customer))) {
                     let detail = "another authorization of this customer was stored first; try again";
                     return Err(Refusal::new(Reason::OutOfOrder, detail));
+                }
+                let has_left = |Hold { counter, .. }: &Hold| {
+                    let bucket = [counter.time, Timestamp(counter.time.0.saturating_add(BUCKET_LENGTH_MIN - 1))];
+                    !bucket.into_iter().any(|time| is_member(&live.data.roots[customer], &counter.account, time))
+                };
+                if supports(self.machine, Feature::BindingHolds) && holds.iter().any(has_left) {
+                    return Err(Refusal::new(Reason::OutOfOrder, "the account has just moved; try again"));
                 }
                 self.check_round(live, holds, (usage, *searched))?;
 

@@ -40,8 +40,8 @@ impl Leader {
         list["skus"][0].as_object_mut().unwrap().remove("rate");
         (list["skus"][0]["price"], price["id"]) = (json!("bytes"), json!("bytes"));
         list["prices"] = json!([price]);
-        list["plans"] =
-            json!([{"kind": "Plan", "name": "small", "catalogue": "c", "effective": "2024-09-01", "caps": caps}]);
+        list["plans"] = json!([{"kind": "Plan", "name": "small", "catalogue": "c", "effective": "2024-09-01", "caps": caps},
+                {"kind": "Plan", "name": "open", "catalogue": "c", "effective": "2024-09-01"}]);
         self.number += 1;
         let catalogue = Catalogue::compile(&serde_json::from_value(list).unwrap()).unwrap();
         self.shard.activate(catalogue, 1 + self.number).unwrap();
@@ -103,7 +103,10 @@ fn calls_far_from_a_cap_need_no_rating() {
 #[test]
 fn headroom_ends_with_the_terms_that_it_was_rated_under() {
     let mut contract = spend("1000");
-    contract["subscriptions"] = json!([{"id": "main", "plan": "small", "account": "a", "from": "2024-09-11"}]);
+    contract["subscriptions"] = json!([
+        {"id": "first", "plan": "open", "account": "a", "from": "2024-09-01"},
+        {"id": "main", "plan": "small", "account": "a", "from": "2024-09-11"},
+    ]);
     let changes: [fn(&mut Leader); 3] = [
         |leader| leader.shard.stamp = time("2024-09-11T00:00:00Z"),
         |leader| leader.set_contract(spend("5")),

@@ -16,7 +16,7 @@ use crate::base::time::Timestamp;
 use crate::billing::body::bill::BillBody;
 use crate::billing::input::FoldError;
 use crate::billing::invoicing::difference::after;
-use crate::billing::standing::entitlements::CurrentCap;
+use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::contract::agreement::Agreements;
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::pricing::document_record::with_size;
@@ -52,6 +52,8 @@ pub struct RoundResult<B> {
 struct Round<'a> {
     cycles: &'a [OpenCycle],
     raters: Vec<Rater<'a>>,
+    /// As [`ScreenedRound::other_day`].
+    other_day: Option<Timestamp>,
     /// The position of the running cycle.
     current: usize,
 }
@@ -75,9 +77,10 @@ pub fn decide<B: Default + Clone>(
     (cycles, now): (&[OpenCycle], Timestamp),
     list: BalanceLister<'_, B>,
 ) -> Result<RoundResult<B>, Refusal> {
-    let raters = cycles.iter().map(|(source, earlier)| rater_of(source, earlier, now)).collect();
+    let other_day = screening.other_day;
+    let raters = cycles.iter().map(|(source, earlier)| rater_of(source, earlier, (now, other_day))).collect();
     let current = cycles.iter().rposition(|(source, _)| source.cycle <= source.hierarchy.calendar.cycle_at(now));
-    let round = Round { cycles, raters, current: current.unwrap_or_default() };
+    let round = Round { cycles, raters, other_day, current: current.unwrap_or_default() };
 
     let (mut decisions, mut approvals) = round.approve(calls, screening, false);
     let headroom = match (&screening.basis, cycles) {
@@ -133,8 +136,17 @@ pub fn decide<B: Default + Clone>(
     Ok(RoundResult { decisions, change, counted, headroom })
 }
 
-fn rater_of<'a>(source: &'a FoldSource, earlier: &[BillBody], now: Timestamp) -> Rater<'a> {
-    Rater::new(after(source.input(), earlier), now).merging(MERGED_COUNTERS_MIN)
+fn rater_of<'a>(
+    source: &'a FoldSource,
+    earlier: &[BillBody],
+    (now, other_day): (Timestamp, Option<Timestamp>),
+) -> Rater<'a> {
+    let mut rater = Rater::new(after(source.input(), earlier), now);
+    if let Some(time) = other_day {
+        let terms = (rater.input.contract, rater.input.catalogue, rater.input.hierarchy);
+        rater.entitlements.add_caps(CurrentEntitlements::at(terms, source.cycle, time));
+    }
+    rater.merging(MERGED_COUNTERS_MIN)
 }
 
 impl<'a> Round<'a> {
@@ -274,7 +286,7 @@ impl<'a> Round<'a> {
             let (mut before, mut source) = (previous.clone(), source.clone());
             before.counters.extend(usage.counters(previous));
             source.expect(&[before.expected_postings(&before.bills(billed)?)]);
-            rater_of(&source, earlier, rater.now).standing(&usage.counters(&source))
+            rater_of(&source, earlier, (rater.now, self.other_day)).standing(&usage.counters(&source))
         };
         let standings = (0..self.cycles.len()).map(standing).collect::<Result<_, FoldError>>();
         standings.map_err(|error| Refusal::new(Reason::Unbillable, error.to_string()))

@@ -14,6 +14,7 @@ use crate::base::refusal::Reason;
 use crate::base::time::{SECOND, Timestamp};
 use crate::contract::document::ContractDocument;
 use crate::machine::command::{Command, Done};
+use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::state::State;
 use crate::machine::tests::test_shard::{Row, TestShard, account, key, producer, rows};
 use crate::usage::segment_writer::{HeadMode, Writer};
@@ -209,4 +210,32 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn the_id_of_an_event_ends_its_holds_on_all_meters() {
+    let mut shard = capped(1 << 20);
+    let part = |shard: &TestShard, number| {
+        let mut call = shard.call("b", number, 40);
+        call.records[0].id += "/bytes";
+        call
+    };
+    assert_eq!(shard.answers(&[part(&shard, 1), part(&shard, 2), part(&shard, 3)]), "yes yes all");
+
+    let action = HoldAction::Release { producer: producer("gw"), id: "r-1".into() };
+    assert_eq!(shard.store(HoldChange { root: account("acme"), action }), Ok(Done::Changed));
+    assert_eq!(shard.bytes_of("b"), [0, 40]);
+    shard.settle(&shard.call("b", 2, 40), 25);
+    assert_eq!(shard.bytes_of("b"), [25, 0]);
+}
+
+#[test]
+fn a_hold_keeps_its_customer_and_its_account() {
+    let mut shard = capped(1 << 20);
+    assert_eq!(shard.answers(&[shard.call("b", 1, 40)]), "yes");
+    let delete = Command::Offboard(OffboardingRequest { root: account("acme"), action: OffboardingAction::Delete });
+    assert_eq!(shard.command(delete.clone()), Err(Reason::InUse));
+    assert!(shard.put("acme", r#","accounts":[{"id":"a"}]"#).is_err());
+    shard.stamp.0 += 60 * SECOND;
+    assert_eq!(shard.command(delete), Ok(Done::Count(0)));
 }

@@ -12,7 +12,9 @@ use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
 use crate::base::wide::power_of_ten;
+use crate::books::day::Day;
 use crate::books::payer::PackedPayer;
+use crate::machine::customers::roots::Root;
 use crate::machine::metering::counting::is_late;
 use crate::machine::metering::early_attributes::definition_of;
 use crate::machine::metering::record::content_hash;
@@ -27,7 +29,7 @@ use crate::usage::ids::{IdEntry, id_owner, producer_hash};
 use crate::usage::series::{dimensions_hash, series_hash};
 
 /// The shortest bucket of any meter.
-const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;
+pub(super) const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;
 
 /// The calls of one customer after screening.
 pub struct ScreenedRound {
@@ -37,6 +39,8 @@ pub struct ScreenedRound {
     pub(super) calls: Vec<Result<ScreenedCall, Refusal>>,
     /// The records whose ids could be on disk.
     pub search: IdSearch,
+    /// The time of a record on the other side of midnight, where another plan's caps may apply.
+    pub(super) other_day: Option<Timestamp>,
     /// `None` if the round can neither use nor make headroom.
     pub(super) basis: Option<RatingBasis>,
     /// The customer's headroom, if it is still valid.
@@ -98,17 +102,22 @@ impl State {
         let (screener, mut probes) = (Screener { state: self, live, customer, now }, Vec::new());
         let (held, wants_balances) =
             (PendingUsage::held(&live.data, customer, now), calls.iter().any(|call| call.wants_balances));
+        let day_of = |time| Day::of(live.data.roots[customer].calendar().local(time));
+        let mut times = calls.iter().flat_map(|call| &call.records).map(|record| record.start);
+        let other_day = times.find(|time| (time.0 - now.0).abs() <= TIME_TOLERANCE && day_of(*time) != day_of(now));
         let calls = Vec::from_iter(calls.iter().map(|call| screener.call(call, &mut probes)));
         probes.sort_unstable();
         let search = IdSearch { probes, runs: self.id_runs.clone(), ..IdSearch::default() };
         let number = live.data.holds.as_ref().map_or(0, |table| table.number(customer));
 
-        let basis = (!wants_balances).then(|| RatingBasis::of(self, &live.data.roots[customer], &held, now)).flatten();
+        let basis = (!wants_balances && other_day.is_none())
+            .then(|| RatingBasis::of(self, &live.data.roots[customer], &held, now))
+            .flatten();
         let headroom = headroom.filter(|headroom| basis.as_ref().is_some_and(|basis| headroom.is_valid(basis, now)));
         let records = calls.iter().flatten().flat_map(|call| &call.records);
         let new = records.filter(|record| record.earlier.is_none()).map(|record| &record.hold);
         let is_covered = headroom.as_ref().is_some_and(|headroom| headroom.covers(&live.data, &held.with(new)));
-        Ok(ScreenedRound { slot: live.data.slot, number, calls, search, basis, headroom, is_covered })
+        Ok(ScreenedRound { slot: live.data.slot, number, calls, search, other_day, basis, headroom, is_covered })
     }
 }
 
@@ -140,10 +149,13 @@ impl<'s> Screener<'s> {
         if records.is_empty() {
             self.check_member(&call.account, self.now)?;
         }
-        let denial = match root.settings().and_then(|hierarchy| hierarchy.end_reached(self.now)) {
-            Some(_) => Some(Denial::Ended),
-            None => self.dunning_denial(call)?,
-        };
+        // An end without a date closes the last cycle before its end date.
+        let times = call.records.iter().map(|record| record.start.min(Timestamp(self.now.0 + TIME_TOLERANCE)));
+        let latest = times.fold(self.now, Timestamp::max);
+        let has_ended = root.settings().is_some_and(|hierarchy| {
+            hierarchy.end_reached(latest).is_some() || hierarchy.ends_on.is_some() && root.cycles().has_ended()
+        });
+        let denial = if has_ended { Some(Denial::Ended) } else { self.dunning_denial(call)? };
         Ok(ScreenedCall { denial, records })
     }
 
@@ -178,11 +190,7 @@ impl<'s> Screener<'s> {
 
     fn check_member(&self, account: &AccountId, at: Timestamp) -> Result<(), Refusal> {
         let root = &self.live.data.roots[self.customer];
-        let is_member = match root.own_hierarchy() {
-            Some(hierarchy) => hierarchy.account(account).is_some_and(|account| account.is_member_at(at)),
-            None => account == root.name(),
-        };
-        is_member.then_some(()).ok_or_else(|| unknown_account(account.as_str(), self.live.data.slot))
+        is_member(root, account, at).then_some(()).ok_or_else(|| unknown_account(account.as_str(), self.live.data.slot))
     }
 
     fn check_time(&self, ExpectedRecord { id, start, .. }: &ExpectedRecord, cycle: CycleId) -> Result<(), Refusal> {
@@ -242,6 +250,13 @@ impl<'s> Screener<'s> {
             let mut denying = books.terms_of(policies).steps.iter().skip_while(|level| !level.deny);
             denying.find(|level| level.id == books.step()).map(|level| Denial::Dunning(level.id.clone()))
         }))
+    }
+}
+
+pub(super) fn is_member(root: &Root, account: &AccountId, at: Timestamp) -> bool {
+    match root.own_hierarchy() {
+        Some(hierarchy) => hierarchy.account(account).is_some_and(|account| account.is_member_at(at)),
+        None => account == root.name(),
     }
 }
 

@@ -30,17 +30,16 @@ impl View {
         };
         // Another top-up may have refilled the balance.
         proposal.require_same_contract();
-        if !after_payment {
+        let Some((payer, purchase)) = self.top_up_purchase((&mut proposal, after_payment), documents, blobs)? else {
             return Ok(proposal.command());
-        }
+        };
 
-        let (root, (payer, purchase)) =
-            (source.hierarchy.root.clone(), self.top_up_purchase(proposal, documents, blobs)?);
+        let root = source.hierarchy.root.clone();
         let data = self.slot_of_root(&root)?;
         let keeper =
             Bookkeeper { catalogues: &self.catalogues, blobs, now: self.stamp, cluster, machine: self.machine };
         let key = (data.root_number(&root)?, payer.clone());
-        let may_buy = keeper.session(data, &key, &source.catalogue).may_buy_automatically(&purchase);
+        let may_buy = keeper.session(data, &key, &source.catalogue).may_buy_automatically(&purchase)?;
         let action = SlotAction::Payer { root, payer, action: PayerAction::Buy(purchase.into()) };
         Ok(may_buy.then(|| Command::Books(Box::new(BooksCommand { slot: data.slot, cluster, action }))))
     }

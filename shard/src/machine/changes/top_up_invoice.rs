@@ -9,6 +9,7 @@ use crate::base::id::AccountId;
 use crate::base::location::TaxAddress;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::CycleId;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, encode};
@@ -18,6 +19,8 @@ use crate::billing::invoicing::cycle::{BillHash, post};
 use crate::billing::invoicing::difference::after;
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::billing::invoicing::top_up::top_up_invoices;
+use crate::books::cash::payment::Route;
+use crate::books::day::Day;
 use crate::books::payer::Purchase;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::changes::request::CustomerChange;
@@ -34,15 +37,28 @@ use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
 
 impl View {
-    /// The payer of a top-up, and the purchase that charges its invoice's amount first. `documents` are those of the
-    /// open cycles.
+    /// Whether a payer of the customer has a card, so that a top-up may have to wait for its payment.
+    #[doc(hidden)]
+    pub fn has_card(&self, root: &AccountId) -> Result<bool, Refusal> {
+        let data = self.slot_of_root(root)?;
+        let mut instruments =
+            data.books.payers_of(data.root_number(root)?).flat_map(|(_, payer)| payer.unpack().instruments);
+        Ok(instruments.any(|instrument| Route::of(&instrument.means) == Route::Provider))
+    }
+
+    /// The payer of a top-up, and the purchase that charges its invoice's amount first. `None` if the top-up is added
+    /// at once, which takes a payer without a card and no `after_payment`. `documents` are those of the open cycles.
     #[doc(hidden)]
     pub fn top_up_purchase(
         &self,
-        mut proposal: Proposal,
+        (proposal, after_payment): (&mut Proposal, bool),
         documents: &[BillBody],
         blobs: &dyn Blobs,
-    ) -> Result<(AccountId, Purchase), Refusal> {
+    ) -> Result<Option<(AccountId, Purchase)>, Refusal> {
+        let root = &proposal.change.root.clone();
+        if !after_payment && !self.has_card(root)? {
+            return Ok(None);
+        }
         let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
         let (row, cycle) = (self.root_row(&proposal.change.root)?, proposal.change.cycle);
         let source = self.source_of(&row, cycle, None, blobs).map_err(|error| invalid(error.to_string()))?;
@@ -59,16 +75,27 @@ impl View {
         let (contract, balances, (drawn, drawn_later)) = (Some(&*contract), balances.collect(), Default::default());
         let input = FoldInput { contract, balances, drawn, drawn_later, ..after(source.input(), documents) };
         let invoice = top_up_invoices(&input, &[]).map_err(|error| invalid(error.to_string()))?.pop();
-        let purchase = invoice.filter(|invoice| invoice.payable > Money::ZERO).and_then(|invoice| {
-            proposal.set_quote(Purchase::TOP_UP, invoice.payable, invoice.currency);
-            Some((invoice.payer, proposal.purchase()?))
-        });
-        purchase.ok_or_else(|| {
-            invalid(format!(
+        let (data, today) = (self.slot_of_root(root)?, Day::of(row.hierarchy.calendar.local(self.stamp)));
+        let customer = data.root_number(root)?;
+        let is_shadow =
+            row.inputs_at(cycle, (&self.catalogues, &|hash| blobs.catalogue(hash)), MACHINE_VERSION).is_shadow;
+        let is_paid_first = |invoice: &BillBody| {
+            let payer = data.books.payer(&(customer, invoice.payer.clone()));
+            after_payment
+                || !is_shadow && payer.is_some_and(|payer| payer.unpack().pays_by_card(invoice.currency, today))
+        };
+        let purchase =
+            invoice.filter(|invoice| invoice.payable > Money::ZERO && is_paid_first(invoice)).and_then(|invoice| {
+                proposal.set_quote(Purchase::TOP_UP, invoice.payable, invoice.currency);
+                Some((invoice.payer, proposal.purchase()?))
+            });
+        if after_payment && purchase.is_none() {
+            return Err(invalid(format!(
                 "this top-up of {} has nothing to pay; omit `after_payment`, or give the prepayment `purchase: true`",
                 proposal.subject()
-            ))
-        })
+            )));
+        }
+        Ok(purchase)
     }
 
     /// The invoice for the prepaid amounts that no bill has charged, and whether it is final. It is not if an earlier

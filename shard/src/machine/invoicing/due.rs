@@ -330,6 +330,14 @@ impl State {
         checks
     }
 
+    /// Makes the next spend check of its slot list a customer, even if nothing has changed for it.
+    pub fn repeat_spend_check(&mut self, root: &AccountId) {
+        let Some(live) = self.slots[usize::from(slot_of(root.as_str()).0)].as_deref_mut() else { return };
+        if let Some(checked) = live.data.roots.number_of(root).and_then(|root| live.due.with_threshold.get_mut(&root)) {
+            (*checked, live.due.is_written) = (0, true);
+        }
+    }
+
     /// Forgets when anything is due, as a restart does.
     #[cfg(test)]
     pub(in crate::machine) fn forget_due_times(&mut self) {

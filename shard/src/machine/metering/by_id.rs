@@ -22,6 +22,8 @@ impl SegmentCounter<'_> {
         let Some(ids) = segment.ids else { return };
         let producer = producer_hash(segment.producer);
         let mut corrects = segment.corrects.map(|texts| texts.iter());
+        let releases_parts = self.live.data.holds.is_some() && supports(self.catalogues.machine, Feature::BindingHolds);
+        let mut authorized = Vec::new();
         let mut ahead = ids.iter().enumerate().skip(RECORDS_AHEAD);
         for (at, id) in ids.iter().enumerate() {
             if let Some((Ok(later), id)) = ahead.next().map(|(at, id)| (self.target(at), id)) {
@@ -31,10 +33,19 @@ impl SegmentCounter<'_> {
             let verdict = self.target(at).and_then(|target| {
                 let record = Record::read(segment, at, RecordName::Id(id), target, corrected, self.window);
                 let target = record.owner(self.live)?;
-                let owner = id_owner(producer, target.root(&self.live.data));
-                self.count_once(store, (at, id), &record, target, owner)
+                let (data, customer) = (&self.live.data, target.root(&self.live.data));
+                let has_authorized =
+                    releases_parts && data.holds.as_ref().is_some_and(|holds| holds.number(customer) > 0);
+                let meter = has_authorized.then(|| data.meters[usize::from(target.meter)].id.clone());
+                let verdict = self.count_once(store, (at, id), &record, target, id_owner(producer, customer))?;
+                authorized.extend(meter.filter(|_| verdict != Verdict::Duplicate).map(|meter| (customer, id, meter)));
+                Ok(verdict)
             });
             self.ranges.push(1, verdict.unwrap_or_else(Verdict::Refused));
+        }
+        // The other records of an event settle their own holds first.
+        if let Some(holds) = self.live.data.holds.as_mut().filter(|_| !authorized.is_empty()) {
+            Arc::make_mut(holds).release_other_parts(segment.producer, &authorized);
         }
     }
 

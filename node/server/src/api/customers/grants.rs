@@ -9,6 +9,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::books::action::PayerAction;
@@ -139,7 +140,8 @@ impl AmendmentsService {
         let attempt = || prepare(context, root, request.clone(), after_payment);
         let ((reply, is_purchase), done) = amendment::commit(context, (caller, root), attempt).await?;
         let verdict = match done {
-            _ if is_purchase && done != Done::Bought => "waiting",
+            _ if is_purchase && done != Done::Bought && after_payment => "waiting",
+            _ if is_purchase && done != Done::Bought => await_payment(context, root, &request).await?,
             Done::Unchanged => "same",
             _ => "changed",
         };
@@ -147,7 +149,31 @@ impl AmendmentsService {
     }
 }
 
-/// Sends a top-up without a preview. Returns `None` if nothing was added, for which the preview finds the reason.
+/// The verdict of a top-up whose caller has not asked for `after_payment`, and so expects to spend it at once.
+async fn await_payment(
+    context: &Arc<Context>,
+    root: &AccountId,
+    request: &ChangeRequest,
+) -> Result<&'static str, ApiError> {
+    let is_ours = |purchase: &Purchase| is_top_up(purchase, request);
+    if amendment::after_pending_payments(context, root, is_ours).await?.waiting_purchases(root)?.iter().any(is_ours) {
+        return Ok("waiting");
+    }
+    if prepare(context, root, request.clone(), false).await?.1.is_none() {
+        return Ok("changed");
+    }
+    let detail =
+        "the top-up was not added, because its card payment failed; see the customer's payments for the reason";
+    Err(Refusal::new(Reason::InvalidValue, detail).into())
+}
+
+fn is_top_up(purchase: &Purchase, request: &ChangeRequest) -> bool {
+    let ChangeRequest::Grant(GrantRequest::TopUp { id, .. }) = request else { return false };
+    *purchase.action == *Purchase::TOP_UP && *purchase.id == **id
+}
+
+/// Sends a top-up without a preview, unless a card may have to pay it first. Returns `None` if nothing was added, for
+/// which the preview finds the reason.
 async fn add_top_up(
     context: &Arc<Context>,
     (caller, root): (&Caller, &AccountId),
@@ -156,7 +182,10 @@ async fn add_top_up(
     if !matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. })) {
         return Ok(None);
     }
-    let (view, documents) = read_for(context, root, (request, false)).await?;
+    let (view, documents) = read_for(context, root, request).await?;
+    if view.has_card(root)? {
+        return Ok(None);
+    }
     let hierarchy = view.hierarchy(root)?;
     let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
     let (current, request) = (hierarchy.calendar.cycle_at(caller::now(context)), request.clone());
@@ -173,14 +202,10 @@ async fn add_top_up(
 async fn read_for(
     context: &Arc<Context>,
     root: &AccountId,
-    (request, after_payment): (&ChangeRequest, bool),
+    request: &ChangeRequest,
 ) -> Result<(Arc<View>, Vec<BillBody>), ApiError> {
-    let comes_first = |other: &Purchase| match request {
-        ChangeRequest::Grant(GrantRequest::TopUp { id, .. }) => {
-            *other.action != *Purchase::TOP_UP || after_payment && *other.id != **id
-        }
-        _ => false,
-    };
+    let waits = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
+    let comes_first = |other: &Purchase| waits && !is_top_up(other, request);
     let view = amendment::after_pending_payments(context, root, comes_first).await?;
     match request {
         ChangeRequest::Grant(grant) if grant.needs_invoices() => {
@@ -197,7 +222,7 @@ async fn prepare(
     request: ChangeRequest,
     after_payment: bool,
 ) -> Result<((GrantReply, bool), Option<Command>), ApiError> {
-    let (view, documents) = read_for(context, root, (&request, after_payment)).await?;
+    let (view, documents) = read_for(context, root, &request).await?;
     let hierarchy = view.hierarchy(root)?;
     let catalogue = amendment::newest_catalogue(context, &view, &hierarchy).await?;
     let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
@@ -205,13 +230,15 @@ async fn prepare(
     let (current, node) = (hierarchy.calendar.cycle_at(caller::now(context)), context.clone());
     texts::by_size(context, size, move || {
         let (root, blobs) = (&hierarchy.root, node.catalogues.as_ref());
-        let proposal = view.propose(root, (request, &documents), current, blobs)?;
+        let is_top_up = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
+        let mut proposal = view.propose(root, (request, &documents), current, blobs)?;
         let warnings = proposal.warnings.iter().map(ToString::to_string).collect();
         let reply = GrantReply { warnings, ..reply_of(proposal.grant(), currency) };
-        if !after_payment || proposal.effective().is_none() {
-            return Ok(((reply, false), proposal.command()));
-        }
-        let (payer, purchase) = view.top_up_purchase(proposal, &documents, blobs)?;
+        let purchase = match is_top_up && proposal.effective().is_some() {
+            true => view.top_up_purchase((&mut proposal, after_payment), &documents, blobs)?,
+            false => None,
+        };
+        let Some((payer, purchase)) = purchase else { return Ok(((reply, false), proposal.command())) };
         let buy = books::of_payer(root, &payer, PayerAction::Buy(purchase.into()));
         Ok(((reply, true), Some(books::command(&node, buy))))
     })

@@ -85,8 +85,8 @@ pub struct CycleClock {
     warned_at: Option<Instant>,
     /// Hierarchies whose bills are folded here, and not yet by a majority.
     without_majority: Vec<AccountId>,
-    /// Looks which payers have come to their threshold.
-    thresholds: Option<JoinHandle<()>>,
+    /// Makes automatic top-ups and threshold bills, and returns the customers for which that failed.
+    thresholds: Option<JoinHandle<Vec<AccountId>>>,
     /// Carries levels to where their accounts went.
     levels: Option<JoinHandle<()>>,
     /// Brings stored cycles back that have to be corrected.
@@ -165,8 +165,10 @@ enum LookResult {
 impl CycleClock {
     /// Whether work that an earlier check started is unfinished.
     fn has_tasks(&self) -> bool {
-        let mut tasks = [&self.thresholds, &self.levels, &self.recalls].into_iter().flatten();
-        tasks.any(|task| !task.is_finished()) || self.shard.waiting_bills().load().tasks > 0
+        let mut tasks = [&self.levels, &self.recalls].into_iter().flatten();
+        tasks.any(|task| !task.is_finished())
+            || self.thresholds.as_ref().is_some_and(|task| !task.is_finished())
+            || self.shard.waiting_bills().load().tasks > 0
     }
 
     async fn take_steps(&mut self) -> Result<LookResult, Error> {
@@ -194,10 +196,14 @@ impl CycleClock {
 
         // Not by stamps: one that a wrong clock made stays ahead, and must not end a cycle.
         let is_waiting = restore_wait::is_waiting(&self.context);
-        let with_thresholds = !is_waiting && self.thresholds.as_ref().is_none_or(JoinHandle::is_finished);
+        let failed = match self.thresholds.take_if(|task| task.is_finished()) {
+            Some(task) => task.await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let with_thresholds = !is_waiting && self.thresholds.is_none();
         let (is_sweep, mut again) = (self.sweep_at <= Instant::now(), self.shard.folds().take_ended());
         again.append(&mut self.without_majority);
-        let question = DueQuestion { now: time.now, max: STEPS_MAX, again, is_sweep, with_thresholds };
+        let question = DueQuestion { now: time.now, max: STEPS_MAX, again, is_sweep, with_thresholds, failed };
         let mut found = self.shard.due(question).await?;
         let is_full = found.due.len() >= STEPS_MAX;
         let follows_time = time.is_trusted && !is_waiting;
@@ -221,8 +227,9 @@ impl CycleClock {
         if !found.thresholds.is_empty() || !found.top_ups.is_empty() {
             let (context, shard) = (self.context.clone(), self.shard.clone());
             self.thresholds = Some(task::spawn(async move {
-                top_ups::buy_all(&context, &shard, found.top_ups).await;
-                thresholds::start_run(context, shard, found.thresholds).await;
+                let mut failed = top_ups::buy_all(&context, &shard, found.top_ups).await;
+                failed.extend(thresholds::start_run(context, shard, found.thresholds).await);
+                failed
             }));
         }
 

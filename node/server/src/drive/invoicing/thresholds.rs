@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::billing::invoicing::kind::{Cause, Kind};
-use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::invoicing::due::Threshold;
 
 use crate::base::workers;
@@ -13,27 +14,27 @@ use crate::replica::billing::{self, FoldScope};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
-/// Starts billing runs for hierarchies with a payer who came to the threshold, one after the other.
-pub async fn start_run(context: Arc<Context>, shard: Shard, thresholds: Vec<Threshold>) {
+/// Starts billing runs for hierarchies with a payer who came to the threshold, one after the other. Returns those for
+/// which it failed.
+pub async fn start_run(context: Arc<Context>, shard: Shard, thresholds: Vec<Threshold>) -> Vec<AccountId> {
+    let mut failed = Vec::new();
     for threshold in thresholds {
-        match is_reached(&context, &shard, &threshold).await {
-            Ok(false) => (),
-            Ok(true) => {
-                let Threshold { root, cycle, spend, .. } = threshold;
-                let run = Command::StartBillingRun { root, cycle, cause: Cause::Spend(spend) };
-                if let Err(error) = shard.command(&[run]).await {
-                    // The next leader looks, too.
-                    return tracing::info!(
-                        shard = %shard.id(), %error,
-                        "could not start a billing run for a billing threshold; retrying later"
-                    );
-                }
-            }
-            Err(why) => {
-                let Threshold { root, cycle, .. } = &threshold;
-                tracing::warn!(%root, %cycle, why, "could not evaluate a billing threshold");
-            }
-        }
+        let result = start_if_reached(&context, &shard, &threshold).await;
+        failed.extend(result.is_err().then(|| threshold.root.clone()));
+        context.failing_actions.note(&threshold.root, "threshold bill", result);
+    }
+    failed
+}
+
+async fn start_if_reached(context: &Arc<Context>, shard: &Shard, threshold: &Threshold) -> Result<(), String> {
+    if !is_reached(context, shard, threshold).await? {
+        return Ok(());
+    }
+    let (root, cycle, cause) = (threshold.root.clone(), threshold.cycle, Cause::Spend(threshold.spend));
+    let started = shard.command(&[Command::StartBillingRun { root, cycle, cause }]).await;
+    match started.map_err(|error| error.to_string())?.0.pop() {
+        Some(CommandOutcome::Refused(refusal)) => Err(refusal.detail),
+        _ => Ok(()),
     }
 }
 

@@ -21,13 +21,15 @@ use crate::routing::context::Context;
 const ATTEMPTS_MAX: usize = 64;
 const BILL_WAIT: Duration = Duration::from_millis(20);
 
-/// Tops up the low prepayments of some customers, each in its current cycle.
-pub async fn buy_all(context: &Arc<Context>, shard: &Shard, customers: Vec<(AccountId, CycleId)>) {
+/// Tops up the low prepayments of some customers, each in its current cycle. Returns those for which it failed.
+pub async fn buy_all(context: &Arc<Context>, shard: &Shard, customers: Vec<(AccountId, CycleId)>) -> Vec<AccountId> {
+    let mut failed = Vec::new();
     for (root, cycle) in customers {
-        if let Err(error) = buy(context, shard, &root, cycle).await {
-            tracing::warn!(%root, %cycle, %error, "could not top up a prepayment automatically");
-        }
+        let result = buy(context, shard, &root, cycle).await;
+        failed.extend(result.is_err().then(|| root.clone()));
+        context.failing_actions.note(&root, "top-up", result.map_err(|error| error.to_string()));
     }
+    failed
 }
 
 async fn buy(

@@ -165,6 +165,10 @@ impl Leader {
     /// Screens each round's calls on a state that has everything that was acknowledged before they arrived.
     async fn read(&self, rounds: &[Round]) -> Result<Vec<Input>, Refusal> {
         self.resources.disks.admit(|| self.shard.voters()).map_err(|full| retry(full.message()))?;
+        // The usage would be rejected, and its hold would expire.
+        if self.resources.admission.memory_is_short() {
+            return Err(retry(format!("node {} is at its memory limit", self.resources.node)));
+        }
         self.shard.group().read_barrier(READ_PATIENCE).await.map_err(retry)?;
         let time = self.shard.reading_closely().await.ok_or_else(|| retry("the cluster's time is not known yet"))?;
         let calls = rounds.iter().map(|round| (round.calls.clone(), self.resources.headrooms.get(&round.key.1)));

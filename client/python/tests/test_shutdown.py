@@ -12,6 +12,7 @@ SOURCE = Path(__file__).resolve().parent.parent / "src"
 PROGRAM = """
 import asyncio, atexit, json, multiprocessing, os, sys, threading, time
 from signal import *
+signal(SIGINT, default_int_handler)  # A job in the background inherits SIG_IGN.
 {before}
 sys.path.insert(0, {source!r})
 import reckoner

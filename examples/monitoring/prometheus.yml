@@ -1,4 +1,4 @@
-# Scrapes three Reckoner nodes from another machine. First create the token file and the CA certificate file:
+# Scrapes three Reckoner nodes, which always requires a token. First create the token file and the CA certificate file:
 #   reckoner token create prometheus --role auditor --lifetime never > reckoner.token
 #   reckoner authority > reckoner-ca.pem
 rule_files: [alerts.yml]

@@ -1,6 +1,7 @@
 """The Helm chart renders, and a node answers probes, load balancers and reflection clients, also while it waits."""
 
 import os
+import re
 import socket
 import subprocess
 import tempfile
@@ -47,6 +48,16 @@ class Chart(unittest.TestCase):
             self.assertIn(expected, manifests)
             self.assertEqual(manifests.count("RECKONER_NODE_ZONE"), 1)
         self.assertNotIn("RECKONER_NODE_ZONE", render("zoneField="))
+
+    def test_prometheus_scrapes_with_a_token_and_verifies_a_name_of_the_nodes(self):
+        self.assertNotIn("PodMonitor", render() + render("podMonitor=null"))
+        manifests = render("podMonitor.secret=scraper", "podMonitor.labels.release=monitoring")
+        self.assertIn("kind: PodMonitor metadata: name: billing labels: release: monitoring", manifests)
+        self.assertIn('scheme: https authorization: credentials: { name: "scraper", key: token }', manifests)
+        self.assertIn('ca: secret: { name: "scraper", key: ca.pem }', manifests)
+        [name] = re.findall(r"serverName: (\S+)", manifests)
+        [hosts] = re.findall(r'RECKONER_NODE_HOSTS value: "(\S+)"', manifests)
+        self.assertIn(name, hosts.split(","))
 
 
 class Deployment(unittest.TestCase):

@@ -24,6 +24,12 @@ settings: {}
 extraSecrets: []
 # Additional environment variables for the nodes, such as RECKONER_LOG. Use the format of a pod's `env`.
 extraEnv: []
+podMonitor:
+  # A Secret with an auditor's token in the key `token`, and the CA certificate in `ca.pem`. If set, the chart creates a
+  # PodMonitor for the Prometheus Operator. See docs/operate/cluster.md.
+  secret: ""
+  # The labels by which your Prometheus selects PodMonitors.
+  labels: {}
 storage:
   size: 50Gi
   className: ""

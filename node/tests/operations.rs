@@ -43,6 +43,16 @@ fn failures_are_reported_truthfully() {
 }
 
 #[test]
+fn private_data_stays_private() {
+    run("test_privacy");
+}
+
+#[test]
+fn a_rolled_back_node_loses_no_write() {
+    run("test_rollback");
+}
+
+#[test]
 fn outgoing_calls_use_a_proxy() {
     run("test_https");
 }

@@ -57,6 +57,7 @@ class Installation:
         self.environment = inherited | {"HOME": str(folder), "COLUMNS": "1000"}
         self.processes: list[subprocess.Popen[bytes]] = []
         self.address = ""
+        self.metrics_token = ""
 
     def __enter__(self) -> "Installation":  # noqa: PYI034 - typing.Self needs Python 3.11
         return self
@@ -131,7 +132,22 @@ class Installation:
         finally:
             connection.close()
 
+    def metrics(self) -> str:
+        """The node's metrics page. Creates a token if the node's cluster asks for one and does not know the last."""
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            status, page = self.call("GET /metrics", self.metrics_token)
+            if status == 200:
+                return str(page)
+            # A node without a leader cannot look up a token that it does not know.
+            if status not in (401, 429, 503) or time.monotonic() > deadline:
+                raise Failure(f"/metrics returned {status}: {page}")
+            if status == 401:
+                create = f"token create metrics-{os.urandom(4).hex()} --role auditor --lifetime never"
+                self.metrics_token = self.json(f"{create} --endpoint {self.address}")["text"]
+            time.sleep(0.1)
+
     def metric(self, name: str) -> list[float]:
         """All values of a metric of the node, one for each set of labels."""
-        lines = self.call("GET /metrics")[1].splitlines()
+        lines = self.metrics().splitlines()
         return [float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))]

@@ -61,7 +61,7 @@ class Cluster:
         self.nodes[at] = self.old.spawn(line, f"node-{at}.log", binary)
 
     def wait(self) -> None:
-        wait_until("the cluster is healthy", lambda: self.old.attempt("cluster status --wait 3").returncode == 0)
+        wait_until("all replicas are complete", lambda: self.new.attempt("cluster status --wait 3").returncode == 0)
 
     def versions(self, at: int) -> set[float]:
         self.new.address = self.addresses[at]
@@ -88,7 +88,7 @@ class Cluster:
     def call_each_node(self) -> None:
         """Signs customers up until each node leads the shard of one, and makes the further calls for that customer."""
         self.old.run("cluster leaders balance --apply --watch")
-        status = self.old.json("cluster status")
+        status = self.old.json("cluster status", (0, 3))
         addresses = {node["id"]: node["address"] for node in status["nodes"]}
         leaders = {shard["id"]: addresses[shard["leader_node"]] for shard in status["shards"]}
         expect("the nodes that lead shards", len(set(leaders.values())), 3)
@@ -151,11 +151,15 @@ def upgrade(cluster: Cluster) -> None:
         cluster.wait()
         cluster.run_phase()
         expect("machine version and format", cluster.versions(upgraded), {cluster.released})
+        status = cluster.new.json("cluster status", (0, 3))
+        expect("the health", status["health"], "degraded")
+        expect("its reason is the upgrade", "an upgrade is unfinished" in str(status), True)
 
     print("upgrade node 3", flush=True)
     cluster.start(2, new)
     cluster.wait()
     cluster.await_switch()
+    wait_until("the cluster is healthy", lambda: cluster.new.attempt("cluster status").returncode == 0)
     cluster.run_phase()
 
 

@@ -424,7 +424,8 @@ class ReleaseWithSelfServe(ReleaseWithStorefront):
             self.assertEqual(self.total("logger", "2025-06"), 11)
             self.reckoner.stop(node)
 
-        # The original cluster adds a backup that builds on the release's files.
+        # The original cluster adds a backup that builds on the release's files. `place` would show that it is a copy.
+        (self.folder / "data/place").unlink()
         self.reckoner.environment |= operations.ENCRYPTED_BACKUPS
         self.serve("data")
         added = self.reckoner.json("cluster backup now")

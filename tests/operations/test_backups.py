@@ -1,8 +1,10 @@
 """Scheduled backups to a folder and to a real S3 server, and backups under load."""
 
+import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import threading
@@ -11,7 +13,7 @@ import urllib.request
 from pathlib import Path
 
 import tools
-from harness import Installation, free_address, wait_until
+from harness import RELEASES, Installation, free_address, wait_until
 
 CATALOGUE = """\
 kind: Catalogue
@@ -98,6 +100,12 @@ class BackupTest(unittest.TestCase):
     def warnings(self):
         return [own["message"] for own in self.node.json("cluster status")["warnings"] if own["kind"] == "backup"]
 
+    def files(self, folder):
+        return {path: path.read_bytes() for path in (self.folder / folder).rglob("*") if path.is_file()}
+
+    def back_up(self):
+        return self.node.json("cluster backup now")["id"]
+
     def test_a_cluster_returns_from_an_encrypted_bucket(self):
         location = self.bucket()
         (self.folder / "key").write_text(self.node.run("secret"))
@@ -134,8 +142,10 @@ class BackupTest(unittest.TestCase):
         self.assertEqual(self.backups(location), backups)
         self.node.run("payments reconcile --resume")
         wait_until("the new cluster is backed up", lambda: len(self.backups(location)) == len(backups) + 1)
-        newest = self.node.json(f"cluster backup verify {location} --key-file key")["cluster"]
-        self.assertEqual(f"{newest[:8]}-1", self.backups(location)[-1]["id"])
+        self.fails(f"cluster backup verify {location} --key-file key", "backups of 2 clusters")
+        first = self.backups(location)[-1]["id"]
+        newest = self.node.json(f"cluster backup verify {location} --backup {first} --key-file key")["cluster"]
+        self.assertEqual(f"{newest[:8]}-1", first)
 
     def test_billing_goes_on_while_the_bucket_is_unreachable(self):
         location = self.bucket()
@@ -158,7 +168,9 @@ class BackupTest(unittest.TestCase):
 
     def test_a_folder_keeps_backups_for_the_retention(self):
         self.configure(backup_to="vault", backup_retention_days=2, backup_interval_minutes=1440)
-        for now, numbers in [("01T09", [1]), ("01T20", [1]), ("02T10", [1, 2]), ("03T11", [2, 3])]:
+        # Each pause of 25 hours counts as 24, which is half of the retention.
+        days = [("01T09", [1]), ("01T20", [1]), ("02T10", [1, 2]), ("03T11", [1, 2, 3]), ("04T12", [2, 3, 4])]
+        for now, numbers in days:
             self.node.set_clock(f"2026-10-{now}:00:00")
             node = self.node.serve("data")
             wait_until("the schedule has run", lambda: self.node.metric("reckoner_backup_uploaded_bytes"))
@@ -167,6 +179,187 @@ class BackupTest(unittest.TestCase):
         for backup in self.backups("vault"):
             self.node.run(f"cluster backup verify vault --backup {backup['id']}")
         self.assertEqual([folder.stat().st_mode & 0o077 for folder in (self.folder / "vault").iterdir()], [0])
+
+    def test_a_cluster_that_is_founded_again_has_its_own_series(self):
+        addresses = {1: free_address(), 2: free_address()}
+        members = ", ".join(f'{{ id = {node}, address = "{address}" }}' for node, address in addresses.items())
+        for node, address in addresses.items():
+            settings = f'node_id = {node}\nlisten = "{address}"\nmembers = [{members}]\nshards = 1\n'
+            (self.folder / f"{node}.toml").write_text(settings)
+        (self.folder / "secret").touch(0o600)
+        (self.folder / "secret").write_text(self.node.run("secret"))
+        self.node.environment |= {"RECKONER_SECRET_FILE": "secret", "RECKONER_ENDPOINT": addresses[1]}
+        self.configure(backup_to="vault")
+
+        def start(node, disk):
+            return self.node.spawn(f"serve --config {node}.toml --data-dir {disk}-{node}", f"{node}.log")
+
+        second = start(2, "lost")
+        wait_until("member 2 waits", lambda: "waiting for member 1" in (self.folder / "2.log").read_text())
+        first = start(1, "lost")
+        self.node.run("cluster status --wait 2")
+        self.open_shop()
+        original = self.back_up()
+
+        # The member that draws the id does not found another cluster beside the running one.
+        self.node.stop(first, signal.SIGKILL)
+        self.assertEqual(start(1, "new").wait(60), 5)
+        self.node.stop(second, signal.SIGKILL)
+        series = self.files("vault")
+        for node in addresses:
+            start(node, "new")
+        self.node.run("cluster status --wait 2")
+        self.assertNotEqual(self.back_up()[:8], original[:8])
+        self.assertLessEqual(series.items(), self.files("vault").items())
+
+        for line in ["cluster backup verify vault", "node restore --from vault --data-dir restored"]:
+            self.fails(line, "choose with --backup")
+        self.node.run(f"node restore --from vault --backup {original} --data-dir restored")
+        self.node.serve("restored")
+        self.node.run("accounts list --customer c0")
+
+    def test_copies_leave_the_series_of_the_original_alone(self):
+        self.configure(backup_to="vault")
+        self.node.set_clock("2026-03-01T09:00:00")
+        node = self.node.serve("data", flags="--shards 1")
+        self.back_up()
+        self.node.stop(node)
+        # Without the file `place`, a copy looks like the original, as a clone of a whole volume does.
+        shutil.copytree(self.folder / "data", self.folder / "clone", ignore=shutil.ignore_patterns("place"))
+        node = self.node.serve("data")
+        original = self.back_up()
+        self.node.stop(node)
+        shutil.copytree(self.folder / "data", self.folder / "copy")
+        self.node.run("node restore --from vault --data-dir drill")
+        [folder], series = (self.folder / "vault").iterdir(), self.files("vault")
+
+        # All of the original's backups are past their retention by now.
+        self.node.set_clock("2026-06-01T09:00:00")
+        (self.folder / "mount").symlink_to("vault")
+        for copy, location in [("clone", "mount"), ("copy", "vault"), ("drill", "vault")]:
+            self.configure(backup_to=location)
+            node = self.node.serve(copy)
+            self.assertNotEqual(self.back_up()[:8], original[:8], copy)
+            self.node.stop(node)
+            self.assertEqual(self.files(folder), series, copy)
+        self.assertEqual(len(list((self.folder / "vault").iterdir())), 4)
+        self.fails("node restore --from vault --data-dir new", "choose with --backup")
+
+        self.node.serve("data")
+        self.assertEqual(self.back_up()[:8], original[:8])
+
+    def test_a_series_of_release_0_3_0_goes_on(self):
+        shutil.unpack_archive(RELEASES / "4c2a6c17/stored.tar.xz", self.folder)
+        # This file would show that the unpacked directory is a copy.
+        (self.folder / "data/place").unlink()
+        self.node.set_clock(json.loads((self.folder / "manifest.json").read_text())["now"])
+        self.configure(backup_to="scheduled", backup_key_file="backup.key")
+        released = [backup["id"] for backup in self.backups("scheduled")]
+        self.node.serve("data")
+        wait_until("the upgrade ends", lambda: min(self.node.metric("reckoner_machine_version")) > 3)
+        added = self.node.json("cluster backup now")
+        self.assertLess(added["uploaded_bytes"], added["stored_bytes"])
+        self.assertEqual(added["id"][:8], released[0][:8])
+        self.assertEqual([backup["id"] for backup in self.backups("scheduled")][:3], released)
+        self.node.run("cluster backup verify scheduled --key-file backup.key")
+
+        (self.folder / "scheduled").rename(self.folder / "unmounted")
+        self.fails("cluster backup now", "mount its volume")
+
+    def test_a_backup_fails_loudly_until_its_volume_key_and_packs_are_back(self):
+        key = self.folder / "key"
+        key.touch(0o600)
+        key.write_text(self.node.run("secret"))
+        self.configure(backup_to="vault", backup_key_file="key")
+        self.node.serve("data", flags="--shards 1")
+        self.open_shop()
+        self.back_up()
+
+        def fails_loudly(words):
+            before = self.files("vault")
+            self.fails("cluster backup now", words)
+            self.assertIn(words, self.warnings()[0])
+            self.assertEqual(self.node.metric("reckoner_backup_failing"), [1])
+            self.assertEqual(self.files("vault"), before)
+
+        def recovers():
+            self.node.run(f"cluster backup verify vault --backup {self.back_up()} --key-file key")
+            wait_until("the warning ends", lambda: not self.warnings())
+
+        vault = self.folder / "vault"
+        unmounted = vault.rename(self.folder / "unmounted")
+        vault.mkdir()
+        fails_loudly("mount its volume")
+        unmounted.rename(vault)
+        recovers()
+
+        old_key = key.read_text()
+        key.write_text(self.node.run("secret"))
+        fails_loudly("lacks the key")
+        key.write_text(key.read_text() + old_key)
+        recovers()
+
+        newest = max(vault.rglob("*.pack"), key=lambda pack: pack.stat().st_mtime_ns)
+        newest.write_bytes(bytes(newest.stat().st_size))
+        fails_loudly(f"{newest.name}, which cannot be read")
+        newest.unlink()
+        recovers()
+
+    def test_a_wrong_clock_expires_no_recent_backup(self):
+        self.configure(backup_to="vault")
+        taken = set()
+        for day in ["2026-03-01", "2026-03-02", "2036-03-02", "2026-03-03"]:
+            self.node.set_clock(f"{day}T09:00:00")
+            node = self.node.serve("data", flags="--shards 1")
+            newest = self.back_up()
+            self.node.stop(node)
+            self.assertNotIn(newest, taken)
+            taken.add(newest)
+            self.assertLessEqual(taken, {backup["id"] for backup in self.backups("vault")})
+        self.assertEqual(self.backups("vault")[-1]["id"], newest)
+        self.assertRegex(self.node.json("node restore --from vault --data-dir new")["resend_from"], "^2026-03-03")
+
+    def test_retention_frees_a_full_volume(self):
+        if subprocess.run([tools.program("unshare"), "-rm", "true"], check=False).returncode != 0:
+            tools.missing("mount namespaces are not permitted")
+        binary, wrapper = self.node.binary, self.folder / "with-small-volume"
+        mount = 'mkdir vault && mount -t tmpfs -o size=1m tmpfs vault && exec "$0" "$@"'
+        wrapper.write_text(f"#!/bin/sh\nexec unshare -rm sh -c '{mount}' '{binary}' \"$@\"\n")
+        wrapper.chmod(0o700)
+        self.configure(backup_to="vault")
+        self.node.set_clock("2026-03-01T09:00:00")
+        self.node.binary = wrapper
+        vault = Path(f"/proc/{self.node.serve('data', flags='--shards 1').pid}/cwd/vault")
+        self.node.binary = binary
+        self.open_shop()
+        for calls in range(1, 5):
+            self.push("2026-02", calls)
+            self.back_up()
+        with self.assertRaises(OSError):
+            (vault / "filler").write_bytes(bytes(1 << 20))
+
+        before = self.files(vault)
+        self.fails("cluster backup now", "No space left")
+        self.assertEqual(self.files(vault), before)
+
+        # The first attempt makes room, and the next one uses it.
+        self.node.set_clock("2026-04-10T09:00:00")
+        self.node.attempt("cluster backup now")
+        newest = self.back_up()
+        shutil.copytree(vault, self.folder / "copy")
+        self.assertEqual([backup["started"][:7] for backup in self.backups("copy")].count("2026-03"), 1)
+        self.node.run(f"cluster backup verify copy --backup {newest}")
+
+    def test_the_endpoint_of_an_address_outranks_the_environment(self):
+        location, other = self.bucket(), self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        for name in ["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"]:
+            self.node.environment[name] = f"http://127.0.0.1:{other.getsockname()[1]}"
+        self.configure(backup_to=location)
+        self.node.serve("data", flags="--shards 1")
+        self.node.run(f"cluster backup verify {location} --backup {self.back_up()}")
+        self.node.run(f"archive set {location.replace('prod', 'usage')}")
+        other.setblocking(False)
+        self.assertRaises(BlockingIOError, other.accept)
 
     def test_backups_are_consistent_while_accounts_are_added_and_slots_move(self):
         self.node.set_clock("2025-01-10T09:00:00")

@@ -11,7 +11,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import Installation, free_address
+from harness import Installation, free_address, wait_until
 
 CATALOGUE = """\
 kind: Catalogue
@@ -116,6 +116,32 @@ class FailuresTest(unittest.TestCase):
             os.utime(manifest, (time.time() - 600, time.time() - 600))
         self.node.serve("restored")
         self.assertGreaterEqual(max(self.node.metric("reckoner_group_snapshot_age_seconds")), 600)
+
+    def test_nothing_is_authorized_while_its_usage_would_be_rejected_for_lack_of_memory(self) -> None:
+        plan = "kind: Plan, name: capped, catalogue: shop, effective: 2026-01-01, caps: [{ id: limit, spend: '10' }]"
+        (self.folder / "plan.yaml").write_text(f"{{ {plan} }}")
+        self.node.run("apply -f plan.yaml")
+        self.node.run("customers create capped --plan capped")
+        token = self.node.json("token create app --role producer")["text"]
+
+        def authorize(name: str) -> tuple[int, dict]:
+            event = {"specversion": "1.0", "source": "app", "id": name, "type": "calls", "subject": "capped"}
+            event |= {"time": time.strftime("%FT%TZ", time.gmtime()), "data": {"quantity": 100}}
+            return self.node.call("POST /v1/authorizations", token, event)
+
+        self.node.stop(self.process)
+        self.node.environment["RECKONER_NODE_MEMORY_MAX_BYTES"] = "10000000"
+        self.process = self.node.serve("data")
+        wait_until("memory is short", lambda: "memory" in self.node.attempt("cluster status").stderr)
+        status, problem = authorize("first")
+        self.assertIn(status, (503, 504), problem)
+        self.assertIn("memory limit", problem["detail"])
+
+        # The rejected call holds nothing, so the whole cap is left.
+        self.node.stop(self.process)
+        del self.node.environment["RECKONER_NODE_MEMORY_MAX_BYTES"]
+        self.node.serve("data")
+        self.assertEqual([authorize(name)[1]["allowed"] for name in ["second", "third"]], [True, False])
 
     def test_overlapping_checks_agree_and_a_failed_node_leads_nothing(self) -> None:
         nodes = {self.node.address: self.process}

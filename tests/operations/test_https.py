@@ -129,7 +129,7 @@ class OutgoingHttps(unittest.TestCase):
 
     def failure(self):
         """The text of `work list` once the endpoint has been failing for long enough to be listed."""
-        wait_until("a delivery fails", lambda: re.search('answer="failed"} [1-9]', self.node.call("GET /metrics")[1]))
+        wait_until("a delivery fails", lambda: re.search('answer="failed"} [1-9]', self.node.metrics()))
         self.node.run("cluster clock --days 1")
         wait_until("the endpoint is listed", lambda: "endpoint" in self.node.run("work list", (0, 1)))
         return " ".join(self.node.run("work list", (0, 1)).split())

@@ -33,10 +33,10 @@ struct EarlierTotal<'s> {
 /// How an export differs from the earlier totals.
 #[derive(Default)]
 struct Changes<'s> {
-    /// The amounts by which totals have grown, including new totals.
-    additions: BTreeSet<i128>,
-    /// The starts of the new totals.
-    new_starts: HashSet<i64>,
+    /// The starts of the totals that are new or have grown, and the amounts that they add.
+    additions: BTreeSet<(i64, i128)>,
+    /// The starts and the accounts of the new totals.
+    new_totals: HashSet<(i64, &'s str)>,
     /// Totals that the export lowers, but is not new enough to replace.
     kept: Vec<EarlierTotal<'s>>,
     missing: Vec<EarlierTotal<'s>>,
@@ -56,7 +56,7 @@ pub async fn check(
     }
     let mut earlier = client.restated_series(producer, (first, last)).await?;
     earlier.retain(may_see);
-    let Changes { additions, new_starts, kept, mut missing } = Changes::of(totals, as_of, &earlier);
+    let Changes { additions, new_totals, kept, mut missing } = Changes::of(totals, as_of, &earlier);
     if additions.is_empty() {
         return Ok(());
     }
@@ -66,18 +66,17 @@ pub async fn check(
     missing.retain(|EarlierTotal { series, stated, value, step }| {
         let has_account = |row: &UsageRow| covered.contains(&(&*row.account, &*row.service, &*row.usage_type));
         let is_covered = (first.0..=last.0).contains(&stated.start_ns) && series.row.as_ref().is_none_or(has_account);
-        // Exports of the same age can be parts of one download.
-        let has_successor = stated.as_of_ns != as_of.0 && new_starts.contains(&stated.start_ns);
-        let reappears =
-            additions.range(value.saturating_sub(step - 1)..=value.saturating_add(step - 1)).next().is_some();
-        is_covered || has_successor || reappears
+        // It may have moved to another meter or another account. Exports of the same age can be parts of one download.
+        let start = stated.start_ns;
+        let has_successor = series.row.as_ref().is_some_and(|row| new_totals.contains(&(start, &*row.account)));
+        let amounts = (start, value.saturating_sub(step - 1))..=(start, value.saturating_add(step - 1));
+        is_covered || stated.as_of_ns < as_of.0 && (has_successor || additions.range(amounts).next().is_some())
     });
     if !missing.is_empty() {
         let detail = format!(
             "this export adds usage and lacks totals that producer '{producer}' stated earlier, so usage that has moved \
              would count twice; nothing was restated. It lacks {}. Add a row for each, with 0 if its usage has moved \
-             and with its total if not. If the export is only a part and nothing has moved, use --partial (over HTTP, \
-             `partial=true`)",
+             and with its total if not. If the export is only a part and nothing has moved, use --partial",
             listed(missing)
         );
         return Err(Refusal::new(Reason::ProducerMismatch, detail).into());
@@ -85,8 +84,7 @@ pub async fn check(
     if !kept.is_empty() {
         let detail = format!(
             "this export (as of {as_of}) adds usage, but is not new enough to lower {}, so usage that has moved would \
-             count twice; nothing was restated. Push the newest export, or give this one a later time with --as-of \
-             (over HTTP, `as_of`)",
+             count twice; nothing was restated. Push the newest export, or give this one a later time with --as-of",
             listed(kept)
         );
         return Err(Refusal::new(Reason::VersionConflict, detail).into());
@@ -95,7 +93,7 @@ pub async fn check(
 }
 
 impl<'s> Changes<'s> {
-    fn of(totals: &[UsageRecord], as_of: Timestamp, earlier: &'s [RestatedSeries]) -> Changes<'s> {
+    fn of(totals: &'s [UsageRecord], as_of: Timestamp, earlier: &'s [RestatedSeries]) -> Changes<'s> {
         let mut unmatched = HashMap::new();
         for series in earlier {
             for stated in &series.totals {
@@ -110,8 +108,8 @@ impl<'s> Changes<'s> {
             let value = counted(total);
             let Some(before) = unmatched.remove(&(hash_of(total), total.start.0)) else {
                 if value != 0 {
-                    changes.additions.insert(value);
-                    changes.new_starts.insert(total.start.0);
+                    changes.additions.insert((total.start.0, value));
+                    changes.new_totals.insert((total.start.0, total.account.as_str()));
                 }
                 continue;
             };
@@ -121,7 +119,7 @@ impl<'s> Changes<'s> {
                 continue;
             }
             if value.unsigned_abs() > before.value.unsigned_abs() {
-                changes.additions.insert(difference);
+                changes.additions.insert((total.start.0, difference));
             }
             if difference < 0 && as_of.0 <= before.stated.as_of_ns {
                 changes.kept.push(before);

@@ -168,6 +168,8 @@ fn lines_that_were_counted_by_number_are_not_counted_by_content() {
     assert_eq!(push(""), json!([0, 2, []]));
     assert_eq!(push("2024-09-04,300\n"), json!([1, 2, []]));
     assert_eq!(push("2024-09-04,300\n2024-09-05,4000\n"), json!([1, 3, []]));
+    let by_line = shop.push(&format!("{file}2024-09-04,300\n"), "--set usage_type=input --by-line");
+    assert!(by_line.stderr.contains("counted by the content of its rows"), "{}", by_line.stderr);
     assert_eq!(shop.counted("2024-09"), "input 4321");
 }
 
@@ -178,16 +180,28 @@ fn a_restated_export_cannot_leave_a_moved_total_behind() {
     let restate = |rows: &str| shop.outcome(&format!("{header}\n{rows}"), options);
     assert_eq!(restate("eu,2024-09-05,1000\n"), json!([1, 0, []]));
 
-    // To another region, also with another value, and to another day.
-    for moved in ["us,2024-09-05,1000\nus,2024-09-06,10\n", "us,2024-09-05,1100\n", "eu,2024-09-06,1000\n"] {
+    // To another region, also with another value, and to an earlier day.
+    for moved in
+        ["us,2024-09-05,1000\nus,2024-09-06,10\n", "us,2024-09-05,1100\n", "eu,2024-09-04,1000\neu,2024-09-06,1\n"]
+    {
         let result = shop.push(&format!("{header}\n{moved}"), options);
         assert!(result.code == 1 && result.stderr.contains("region=eu"), "{moved}: {}", result.stderr);
     }
     assert_eq!(restate("eu,2024-09-05,0\nus,2024-09-05,1000\nus,2024-09-06,10\n"), json!([3, 0, []]));
-    assert_eq!(restate("us,2024-09-07,200\n"), json!([1, 0, []]), "an export of one further day");
+    assert_eq!(restate("us,2024-09-07,10\n"), json!([1, 0, []]), "an export of one further day");
     let part = format!("{header}\neu,2024-09-07,3\n");
     assert_eq!(shop.outcome(&part, &format!("{options} --partial")), json!([1, 0, []]));
-    assert_eq!(shop.counted("2024-09"), format!("input 3, input {}", 1_000 + 10 + 200));
+    assert_eq!(shop.counted("2024-09"), format!("input 3, input {}", 1_000 + 10 + 10));
+
+    // Another customer's export may use the producer, but cannot take over a total.
+    let other = "{ kind: Hierarchy, customer: other, catalogue: shop, cycles: { first: 2024-09, close: manual, zone: America/New_York } }";
+    shop.server.good(&["apply", "-f", &shop.write("other.yaml", other)]);
+    let push_other = |first: u32| {
+        let rows = format!("account,service,start,quantity\nother,llm,2024-09-05,{first}\nother,llm,2024-09-08,10\n");
+        let file = shop.write("other.csv", &rows);
+        shop.server.ask(&Vec::from_iter(["usage", "push", "-f", &file].into_iter().chain(options.split(' ')))).code
+    };
+    assert_eq!([push_other(1_000), push_other(999)], [1, 0]);
 }
 
 #[test]

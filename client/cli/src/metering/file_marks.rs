@@ -118,16 +118,24 @@ impl FileLines<'_> {
     }
 
     /// Opens a producer that is named after the file's content, if the file had the same mapping before. Unless
-    /// `is_bound`, a later push may use another mapping.
+    /// `is_bound`, a later push may use another mapping. The mark of a file that is not counted `by_line` differs, so
+    /// that no command line counts it by line too.
     pub async fn open_unnamed(
         &self,
         client: &Client,
         name: ProducerId,
         key: Option<Digest>,
-        is_bound: bool,
+        (is_bound, by_line): (bool, bool),
     ) -> Result<OpenProducer, Error> {
-        let (opened, digest) = (client.open_producer(&name, None, None).await?, key.unwrap_or_default());
-        if opened.file.as_ref().is_some_and(|stored| stored.digest[..] != digest) {
+        let (opened, of_lines) = (client.open_producer(&name, None, None).await?, key.unwrap_or_default());
+        let of_rows = Digest::from(blake3::keyed_hash(&of_lines, b"rows"));
+        let (stored, digest) =
+            (opened.file.as_ref().map(|stored| &stored.digest[..]), if by_line { of_lines } else { of_rows });
+        if by_line && stored == Some(&of_rows) {
+            let file = &self.input.name;
+            return Err(mismatch(format!("{file} was counted by the content of its rows; push it without --by-line")));
+        }
+        if stored.is_some_and(|stored| stored != digest && stored != of_lines) {
             return Err(mismatch(format!(
                 "{} was already pushed with other --column, --set or --quantity options; nothing was sent. To count \
                  it again as further usage, add --producer with a new name",

@@ -245,7 +245,11 @@ impl<'p> Push<'p> {
         let mut parts = self.open_parts(lines, (whole.clone(), &is_numbered), outcome).await?;
         let may_have_grown = !numbered.is_empty() && self.input.files().is_empty() && !is_numbered(&whole);
         if may_have_grown && let Some((name, last_numbered)) = lines.pushed_beginning(&is_numbered)? {
-            parts.push(Part { file: None, passes: self.open_producers(lines, name, outcome).await?, last_numbered });
+            parts.push(Part {
+                file: None,
+                passes: self.open_producers(lines, (name, true), outcome).await?,
+                last_numbered,
+            });
         }
         (outcome.producer, outcome.epoch) = (producer.clone(), None);
 
@@ -289,7 +293,11 @@ impl<'p> Push<'p> {
         for (file, name) in files {
             let last_numbered = if is_numbered(&name) { u64::MAX } else { 0 };
             outcome.producer = name.clone();
-            parts.push(Part { file, passes: self.open_producers(lines, name, outcome).await?, last_numbered });
+            parts.push(Part {
+                file,
+                passes: self.open_producers(lines, (name, last_numbered > 0), outcome).await?,
+                last_numbered,
+            });
         }
         Ok(parts)
     }
@@ -322,7 +330,7 @@ impl<'p> Push<'p> {
     async fn open_producers(
         &self,
         lines: &FileLines<'_>,
-        name: ProducerId,
+        (name, by_line): (ProducerId, bool),
         outcome: &mut PushOutcome,
     ) -> Result<Vec<Pass>, Error> {
         // The main producer is marked too, so that the file is not counted both with and without `--quantity`.
@@ -345,7 +353,7 @@ impl<'p> Push<'p> {
             let is_bound = self.is_countable(options.as_ref().unwrap_or(self.options)).await?;
             let producer = match self.arguments.producer.is_some() {
                 true => lines.open_named(self.client, name, key, is_bound).await?,
-                false => lines.open_unnamed(self.client, name, key, is_bound).await?,
+                false => lines.open_unnamed(self.client, name, key, (is_bound, by_line)).await?,
             };
             opened.push((producer, options));
         }

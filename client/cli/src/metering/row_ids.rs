@@ -11,6 +11,7 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{FileMark, RecordKey};
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::machine::metering::producers::IDLE_DAYS_MAX;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
 
@@ -135,10 +136,11 @@ impl<'c> FileRows<'c> {
         if count > 0 && !is_repeated && !is_partial && self.mark(counted).await? != MarkState::Current {
             let lines = self.rows.iter().filter(|row| row.is_counted).take(LINES_NAMED).map(|row| row.line.to_string());
             return Err(mismatch(format!(
-                "{file} has {count} of its {} records in common with earlier files (line {}{}), but is not one of those \
-                 files with rows added, so usage could count twice or be dropped; nothing was sent. If a counted row \
-                 was edited, undo that and add a row that corrects it. If the files overlap, use --partial to count \
-                 only the new rows. If all rows are further usage, add --producer with a new name",
+                "{file} has {count} of its {} records in common with earlier files (line {}{}), but is not a file of \
+                 the last {IDLE_DAYS_MAX} days with rows added, so usage could count twice or be dropped; nothing was \
+                 sent. If a counted row was edited, undo that and add a row that corrects it. If the file is older or \
+                 overlaps another, use --partial to count only the new rows. If all rows are further usage, add \
+                 --producer with a new name",
                 self.rows.len(),
                 Vec::from_iter(lines).join(", "),
                 if count > LINES_NAMED { ", ..." } else { "" }

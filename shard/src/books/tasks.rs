@@ -122,13 +122,13 @@ impl Task<'_> {
             Task::LostPurchase(own, day) => {
                 let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
                 let next = format!(
-                    "if the subscription change had taken effect before the restore, repeat exactly that change before \
+                    "if that purchase had taken effect before the restore, repeat exactly that purchase before \
                      {day}. Otherwise, on that day, the payment becomes unapplied cash"
                 );
                 of_payment(
                     "reconcile",
                     own,
-                    &format!("paid for a change to {name}, and the change was lost in a restore from backup; {next}"),
+                    &format!("paid for {name}, and that purchase was lost in a restore from backup; {next}"),
                 )
             }
             Task::LostCredit(item) => {

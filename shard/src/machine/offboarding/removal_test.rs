@@ -174,6 +174,11 @@ fn an_erased_profile_cannot_be_filled_again() {
             assert_eq!(store.shard.command(Command::UpdateProfile { root: account("acme"), change }), expected);
         }
         assert!(!snapshot_has(store, "ann@"));
+
+        let action = PayerAction::PutInstrument { name: "visa".into(), means: Means::Card { token: "tok_1".into() } };
+        let action = SlotAction::Payer { root: account("acme"), payer: account("acme"), action };
+        let card = Command::Books(Box::new(BooksCommand { slot: home("acme"), cluster: 1, action }));
+        assert_eq!(store.shard.command(card), Err(Reason::VersionConflict));
     }
 }
 

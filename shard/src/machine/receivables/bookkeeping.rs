@@ -492,6 +492,13 @@ impl State {
         let mut paid = None;
         let is_changed = match &command.action {
             SlotAction::Look => keeper.is_look_due(data).then(|| keeper.look(data, effects)).is_some(),
+            SlotAction::Payer { root: name, action: PayerAction::PutInstrument { .. }, .. }
+                if supports(keeper.machine, Feature::CompleteOffboarding) && data.is_erased(root) =>
+            {
+                let detail =
+                    format!("customer '{name}' was erased, so it takes no payment method; create a new customer");
+                return Err(Refusal::new(Reason::VersionConflict, detail));
+            }
             SlotAction::Payer { payer, action, .. } => keeper.act(data, &(root, payer.clone()), action, &mut paid)?,
             SlotAction::OfPayment { id, action } => {
                 keeper.act(data, &payer_of(data, *id, action)?, action, &mut paid)?

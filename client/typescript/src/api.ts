@@ -2309,7 +2309,8 @@ export interface Task {
    * `dispute` (card dispute), `step` (manual dunning level), `terms` (missing collection policy), `payback` (cash
    * refund), `unplaced` (unmatched bank entry), `uncollected`, `statement`, `set_aside` (undelivered event),
    * `endpoint`, `mail` (failed email), `provider_refund` (a refund without a credit note), `numbering` (paused
-   * invoice numbers) or `unpriced` (usage without a charge in a closed cycle).
+   * invoice numbers), `unpriced` (usage without a charge in a closed cycle) or `failing` (an automatic action
+   * that keeps failing).
    */
   kind: string;
   /** The ID of the customer, if the exception relates to one. */
@@ -3406,7 +3407,10 @@ export class Api {
     amount: Quantity;
     /** The ID of the prepayment clause. Required only if the customer has several. */
     prepayment?: string;
-    /** If true, the payer's card is charged first, and the balance rises only when the payment succeeds. */
+    /**
+     * A payer with a card always pays first, and the call waits up to ten seconds for the outcome. If true, the
+     * call returns `waiting` at once, and rejects a payer that has neither a card nor enough unapplied cash.
+     */
     after_payment?: boolean;
   }): Promise<GrantReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/top-ups`, body: options });
@@ -3425,7 +3429,10 @@ export class Api {
     limit?: number;
     /** The ID of the prepayment clause. Required only if the customer has several. */
     prepayment?: string;
-    /** If true, each top-up waits for its card payment. A card that declines is tried at most once a day. */
+    /**
+     * A payer with a card always pays first, and a card that declines is tried at most once a day. If true, a payer
+     * without a card gets no top-up.
+     */
     after_payment?: boolean;
   }): Promise<GrantReply> {
     return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/auto-top-up`, body: options });
@@ -4035,7 +4042,7 @@ export class Api {
   async offboardingEnd(customer: string | number, options: {
     /**
      * The first day without service in the customer's calendar, such as `2026-12-11`. Without it, the customer ends
-     * now: today, or tomorrow if today has to be billed. In both cases the final bills are issued at once.
+     * now: today is its last day of service, and the final bills are issued at once.
      */
     on?: string;
     /** If true, withdraws a scheduled end. Cannot be combined with `on`. */
@@ -4045,8 +4052,8 @@ export class Api {
   }
 
   /**
-   * Deletes a customer that has no usage, bills or payments. Its name and the names of its accounts become
-   * available. Roles: billing.
+   * Deletes a customer that has no usage, holds, charges or payments, with its tokens and webhook endpoints. Its
+   * name and the names of its accounts become available. Roles: billing.
    */
   async offboardingDelete(customer: string | number): Promise<RemovalReply> {
     return this.#call({ verb: "DELETE", path: path`/v1/customers/${customer}` });
@@ -5104,9 +5111,15 @@ export class Api {
      * `webhook_networks` setting.
      */
     url: string;
-    /** The event types to send. A trailing `*` matches any text. Defaults to all types. */
+    /**
+     * The event types to send. A trailing `*` matches any text. If omitted, a new endpoint gets all types, and an
+     * existing one keeps its types.
+     */
     types?: Array<string>;
-    /** Sends only this customer's events. Defaults to all customers. */
+    /**
+     * Sends only this customer's events, or those of all customers for `*`. If omitted, a new endpoint gets all
+     * customers, and an existing one keeps its customer.
+     */
     customer?: string;
     /**
      * The version of the signing secret. Set a higher number to rotate the secret. Webhooks are then signed with

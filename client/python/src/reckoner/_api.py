@@ -2476,8 +2476,8 @@ class Api:
         return decode(EndCustomerReply, self._call("POST", "/v1/customers/{customer}/end", {"customer": customer}, {}, {"on": on, "withdraw": withdraw}))
 
     def offboarding_delete(self, customer: str | int) -> RemovalReply:
-        """Deletes a customer that has no usage, bills or payments. Its name and the names of its accounts become
-        available. Roles: billing."""
+        """Deletes a customer that has no usage, holds, charges or payments, with its tokens and webhook endpoints. Its
+        name and the names of its accounts become available. Roles: billing."""
         return decode(RemovalReply, self._call("DELETE", "/v1/customers/{customer}", {"customer": customer}, {}))
 
     def documents_put_customer(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> PutCustomerReply:

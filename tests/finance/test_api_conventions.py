@@ -156,7 +156,9 @@ class ReusedKeyTest(SharedClockTest):
                 content = post.get("requestBody", {}).get("content", {})
                 body = bodies.get(route) or sample(content.get("application/json", {}).get("schema", {}))
                 request = "POST " + route.format_map(defaultdict(lambda: "1", parts))
-                self.assertIn("ID_REUSED", self.rejection(request, body, idempotency_key="used"))
+                # The route that took the key as an id compares the terms itself.
+                reason = "VERSION_CONFLICT" if route.endswith("/credits") else "ID_REUSED"
+                self.assertIn(reason, self.rejection(request, body, idempotency_key="used"))
 
     def test_a_key_that_serves_as_an_id_or_a_reference_is_bound_to_its_request(self):
         bob, eve = self.sign_up("bob", plan="free"), self.sign_up("eve", plan="free")
@@ -175,8 +177,8 @@ class ReusedKeyTest(SharedClockTest):
                 self.advance()
                 for _ in range(2):
                     self.assertIn(self.send(f"POST {bob}/{route}", body, idempotency_key=key)[0], (200, 201))
+                self.assertIn("VERSION_CONFLICT", self.rejection(f"POST {bob}/{route}", other, idempotency_key=key))
                 for request, changed in [
-                    (f"POST {bob}/{route}", other),
                     (f"POST {eve}/{route.replace('bob', 'eve')}", body),
                     (f"POST {eve}/credits", {"amount": 7}),
                     (f"POST {eve}/end", {}),

@@ -169,6 +169,8 @@ pub enum Feature {
 
     /// The metadata records how far the series of scheduled backups goes.
     BackupSeries,
+    /// Nodes answer the calls that read what a producer has sent.
+    ProducerHistory,
     /// A hold keeps its account and its customer in place, and an event's id ends its holds on all meters.
     BindingHolds,
     /// An end without a date keeps today billable, erasure waits for all charges, and a deletion is dated.
@@ -185,7 +187,7 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
-            BackupSeries | BindingHolds | CompleteOffboarding => 4,
+            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding => 4,
         }
     }
 }

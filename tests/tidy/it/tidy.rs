@@ -25,6 +25,7 @@ const THREADS_IN: &[&str] = &[
 /// Files that negotiate, check or cache by versions, and so compare two machine versions with each other.
 const VERSION_COMPARISONS_IN: &[&str] = &[
     "client/files/src/bundle.rs",
+    "node/server/src/api/admin/health.rs",
     "node/server/src/apply/upgrade.rs",
     "node/server/src/drive/admin/versions.rs",
     "node/server/src/drive/moves/slot_migration.rs",

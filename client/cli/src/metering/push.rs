@@ -274,8 +274,8 @@ impl<'p> Push<'p> {
         rows.store_marks(source, counted, outcome.problems.count() > 0).await
     }
 
-    /// Opens the producers of the input, which is called `whole`. Each file of an unnamed folder has its own, so that it
-    /// is recognised however the folder grows.
+    /// Opens the producers of the input, which is called `whole`. Each file of an unnamed folder has its own, so that
+    /// it is recognised however the folder grows.
     async fn open_parts(
         &self,
         lines: &FileLines<'_>,

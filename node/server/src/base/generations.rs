@@ -1,7 +1,7 @@
 //! Detects a data directory whose whole volume was rolled back, which no file in it can show.
 //!
-//! A node raises the generation of its directory every few seconds while another one answers, stores it, and then reports it to
-//! the others. A node whose stored one is lower than they remember may have lost log entries and votes.
+//! A node raises the generation of its directory every few seconds while another one answers, stores it, and then
+//! reports it to the others. A node whose stored one is lower than they remember may have lost log entries and votes.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The `idempotency-key` header. The metadata group stores the first successful reply, and a repetition gets that reply
-//! without running again. If the call recognises repetitions itself, or its reply is long or streamed, an empty marker binds the
-//! key to its request instead.
+//! without running again. If the call recognises repetitions itself, or its reply is long or streamed, an empty marker
+//! binds the key to its request instead.
 
 use std::sync::Arc;
 

@@ -22,12 +22,27 @@ use crate::peers::resources::Resources;
 /// An entry ends with the payer that takes it past so many payments and items, some 200 kB.
 const ENTRY_ROWS: usize = 2_048;
 
-pub(super) fn may_need_recall(outcome: &CommandOutcome) -> bool {
+impl Shard {
+    /// Proposes commands for any proposer. A command that needs archived payments gets them, and is repeated.
+    pub async fn command_as(
+        &self,
+        commands: &[Command],
+        proposer: Proposer,
+    ) -> Result<(Vec<CommandOutcome>, Position), Error> {
+        let done = self.command_once(commands, proposer).await?;
+        if !done.0.iter().any(may_need_recall) {
+            return Ok(done);
+        }
+        Box::pin(repeat_refused(&self.parts.resources, self, commands, done)).await
+    }
+}
+
+fn may_need_recall(outcome: &CommandOutcome) -> bool {
     matches!(outcome, CommandOutcome::Refused(Refusal { reason: Reason::ResourceExhausted, .. }))
 }
 
 /// Repeats those of some commands that were refused for want of stored payments, once these are back.
-pub(super) async fn repeat_refused(
+async fn repeat_refused(
     resources: &Arc<Resources>,
     shard: &Shard,
     commands: &[Command],

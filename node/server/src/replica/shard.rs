@@ -31,7 +31,6 @@ use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
 use super::folds::Folds;
-use super::payment_recall;
 use super::plain_folds::PlainFolds;
 use crate::base::workers;
 use crate::peers::cluster_time::TimeReading;
@@ -50,7 +49,7 @@ pub struct Shard {
     group: Group,
     /// The group's status as it was last published: asked for with every batch, so it must cost nothing.
     status: watch::Receiver<Status>,
-    parts: Arc<Parts>,
+    pub(super) parts: Arc<Parts>,
     /// The last stamp that was given here, so that a clock that goes back does not show in the log.
     stamped: Arc<AtomicI64>,
 }
@@ -323,19 +322,6 @@ impl Shard {
     /// Proposes commands and reads what came of each. Only the leader can.
     pub async fn command(&self, commands: &[Command]) -> Result<(Vec<CommandOutcome>, Position), Error> {
         self.command_as(commands, Proposer::Leader).await
-    }
-
-    /// The same for any proposer. A command that needs archived payments gets them, and is repeated.
-    pub async fn command_as(
-        &self,
-        commands: &[Command],
-        proposer: Proposer,
-    ) -> Result<(Vec<CommandOutcome>, Position), Error> {
-        let done = self.command_once(commands, proposer).await?;
-        if !done.0.iter().any(payment_recall::may_need_recall) {
-            return Ok(done);
-        }
-        Box::pin(payment_recall::repeat_refused(&self.parts.resources, self, commands, done)).await
     }
 
     pub(super) async fn command_once(

@@ -121,8 +121,8 @@ pub async fn at_start(
     }
 }
 
-/// Asks while the node has not been recognised, whenever it knows no leader, and with each new generation. Ends the node
-/// if it no longer belongs to the cluster. Keeps in `data` who the others are, and their generations.
+/// Asks while the node has not been recognised, whenever it knows no leader, and with each new generation. Ends the
+/// node if it no longer belongs to the cluster. Keeps in `data` who the others are, and their generations.
 pub async fn watch(context: Weak<Context>, data: Weak<DataDir>) {
     let (mut is_known, mut is_reported, mut written, mut next_generation) = (false, false, Vec::new(), 0);
     let mut stored = data.upgrade().map(|data| data.generations()).unwrap_or_default();

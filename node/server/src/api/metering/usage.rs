@@ -16,6 +16,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::wire::usage::RowVerdicts;
 use reckoner_shard::base::id::{ProducerId, ShardId};
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::segment::Batch;
@@ -43,9 +44,6 @@ const BATCHES_IN_FLIGHT: usize = 16;
 
 /// Usage must flow while the metadata group is down, so a producer then gets the settings that this node knows.
 const SETTINGS_PATIENCE: Duration = Duration::from_secs(1);
-
-/// Nodes that support this machine version answer the calls that read what a producer has sent.
-const PRODUCER_HISTORY_SINCE: u32 = 4;
 
 /// The service of usage.
 pub struct UsageService(pub Arc<Context>);
@@ -164,8 +162,8 @@ impl Usage for UsageService {
 
     async fn settings(&self, _: Request<UsageSettingsRequest>) -> Result<Response<UsageSettingsReply>, Status> {
         let _ = tokio::time::timeout(SETTINGS_PATIENCE, calls::latest_map(&self.0)).await;
-        let has_producer_history = self.0.shards.highest_machine() >= PRODUCER_HISTORY_SINCE
-            || cluster_version(&self.0).await >= PRODUCER_HISTORY_SINCE;
+        let has_producer_history = supports(self.0.shards.highest_machine(), Feature::ProducerHistory)
+            || supports(cluster_version(&self.0).await, Feature::ProducerHistory);
         Ok(Response::new(UsageSettingsReply { keeps_properties: properties::are_kept(&self.0), has_producer_history }))
     }
 

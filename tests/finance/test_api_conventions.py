@@ -157,7 +157,7 @@ class ReusedKeyTest(SharedClockTest):
                 body = bodies.get(route) or sample(content.get("application/json", {}).get("schema", {}))
                 request = "POST " + route.format_map(defaultdict(lambda: "1", parts))
                 # The route that took the key as an id compares the terms itself.
-                reason = "VERSION_CONFLICT" if route.endswith("/credits") else "ID_REUSED"
+                reason = "VERSION_CONFLICT" if route.endswith("}/credits") else "ID_REUSED"
                 self.assertIn(reason, self.rejection(request, body, idempotency_key="used"))
 
     def test_a_key_that_serves_as_an_id_or_a_reference_is_bound_to_its_request(self):

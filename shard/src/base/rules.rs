@@ -73,6 +73,10 @@ pub struct Rules {
     pub dates_fee_discounts: bool,
     /// Invoices show the days of each plan, the ledger's payment details and the bills that they lower.
     pub prints_details: bool,
+    /// Tiers, allowances, limits and monthly discounts run on when terms change within their period.
+    pub shares_progress: bool,
+    /// A trigger counts spend before credits, and an unmet one leaves its exclusive group.
+    pub evaluates_triggers_first: bool,
 }
 
 impl Rules {
@@ -104,6 +108,9 @@ impl Rules {
             invoices_top_ups_singly: from_3,
             dates_fee_discounts: from_3,
             prints_details: from_3,
+
+            shares_progress: machine >= 4,
+            evaluates_triggers_first: machine >= 4,
         }
     }
 

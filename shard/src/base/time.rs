@@ -245,6 +245,11 @@ impl Period {
         self.from <= at && at < self.until
     }
 
+    /// In nanoseconds.
+    pub fn length(&self) -> i64 {
+        self.until.0 - self.from.0
+    }
+
     pub fn overlaps(&self, other: &Period) -> bool {
         self.from < other.until && other.from < self.until
     }

@@ -23,6 +23,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
 use crate::contract::document_scope::Per;
 use crate::contract::scope::{Granularity, Scope, Subject};
+use crate::contract::succession::Successions;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::RoundingAt;
@@ -67,6 +68,10 @@ pub struct Draft<'a> {
     pub year_to_date: BTreeMap<usize, Vec<usize>>,
     /// Of those items below zero: the weights of money (`None`) and of the funders that still await their share.
     pub(super) year_to_date_funding: Vec<(usize, BTreeMap<Option<BalanceKey>, Money>)>,
+    /// Whether each trigger that has been evaluated is met.
+    pub(super) triggers: BTreeMap<&'a ClauseId, bool>,
+    /// Replaces [`Terms::narrowest`], by item, for the exclusive groups that an unmet trigger has left.
+    pub(super) narrowest: BTreeMap<&'a Arc<str>, Vec<Granularity>>,
 }
 
 /// The lines of one item so far.
@@ -126,6 +131,8 @@ impl<'a> Draft<'a> {
             returned_tallies: Vec::new(),
             year_to_date: BTreeMap::new(),
             year_to_date_funding: Vec::new(),
+            triggers: BTreeMap::new(),
+            narrowest: BTreeMap::new(),
         }
     }
 
@@ -329,6 +336,7 @@ pub struct Terms<'a> {
     pub used: &'a [PricedSeries<'a>],
     /// By exclusive group: how narrow the narrowest clause is that holds for each series.
     pub narrowest: BTreeMap<&'a Arc<str>, Vec<Granularity>>,
+    pub successions: Successions<'a>,
     pub counters: &'a [Counter<'a>],
     /// Priced quantity of each series.
     pub quantities: &'a [i128],
@@ -380,15 +388,19 @@ impl<'a> Terms<'a> {
 
     /// Whether a clause applies to an item: in its scope, and nothing narrower of its exclusive group is.
     pub fn holds(&self, clause: &Clause, draft: &Draft<'_>, item: usize) -> bool {
-        let subject = self.subject(draft, item);
-        if !clause.holds(&subject) {
-            return false;
-        }
+        clause.holds(&self.subject(draft, item)) && self.wins(clause, draft, item)
+    }
+
+    /// Whether nothing narrower of a clause's exclusive group applies to an item.
+    pub(super) fn wins(&self, clause: &Clause, draft: &Draft<'_>, item: usize) -> bool {
         let Some(group) = &clause.exclusive_group else { return true };
         let own = clause.scope.granularity();
+        if let Some(narrowest) = draft.narrowest.get(group).and_then(|by_item| by_item.get(item)) {
+            return *narrowest <= own;
+        }
         match (draft.items.get(item), self.narrowest.get(group)) {
             (Some(series), Some(narrowest)) => narrowest[*series] <= own,
-            _ => self.contract.narrowest(group, self.cycle, &subject) <= own,
+            _ => self.contract.narrowest(group, self.cycle, &self.subject(draft, item), |_| true) <= own,
         }
     }
 

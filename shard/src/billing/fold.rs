@@ -24,6 +24,7 @@ use super::rating::rating_input::{CounterOrder, RatingInput, gather, sized_serie
 use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
 use super::usage_lines::begin_drafts;
 use crate::base::money::Quantity;
+use crate::contract::succession::Successions;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::order::Stage;
 
@@ -54,7 +55,8 @@ impl<'a> ExpandedTerms<'a> {
     pub fn of(input: &FoldInput<'a>) -> Self {
         let FoldInput { catalogue, hierarchy, cycle, .. } = *input;
         let in_force = input.contract.filter(|contract| contract.is_in_force(cycle));
-        let (expanded, plans) = in_force.and_then(|contract| expand(contract, catalogue, hierarchy, cycle)).unzip();
+        let expanded = in_force.and_then(|contract| expand(contract, catalogue, hierarchy, (cycle, input.rules)));
+        let (expanded, plans) = expanded.unzip();
         ExpandedTerms { in_force, expanded, plans: plans.unwrap_or_default() }
     }
 
@@ -133,6 +135,10 @@ pub(super) fn fold_under<'a>(
             stages,
             used: &used,
             narrowest: narrowest(contract, cycle, catalogue, &used),
+            successions: match input.rules.shares_progress {
+                true => Successions::of(contract, &hierarchy.calendar),
+                false => Successions::default(),
+            },
             counters: &counters,
             quantities: &charged.quantities,
             balances: &input.balances,

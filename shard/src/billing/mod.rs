@@ -10,12 +10,14 @@ pub(crate) mod fold_memory;
 pub mod invoicing;
 pub(crate) mod open_items;
 pub mod plans;
+mod portion;
 pub(crate) mod prepared;
 pub mod rating;
 mod spare;
 mod usage_lines;
 pub mod v1;
 mod v2;
+mod v3;
 
 pub(crate) use clauses::coupon_months::coupon_of;
 

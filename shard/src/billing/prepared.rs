@@ -10,6 +10,7 @@ pub(crate) use super::rating::rating_input::CounterOrder;
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Catalogue;
@@ -25,9 +26,15 @@ pub(crate) struct PreparedTerms {
 }
 
 impl PreparedTerms {
-    pub fn new(hierarchy: Hierarchy, contract: Option<Contract>, catalogue: &Catalogue, cycle: CycleId) -> Self {
+    pub fn new(
+        hierarchy: Hierarchy,
+        contract: Option<Contract>,
+        catalogue: &Catalogue,
+        (cycle, rules): (CycleId, Rules),
+    ) -> Self {
         let contract = contract.filter(|contract| contract.is_in_force(cycle));
-        let (expanded, plans) = contract.as_ref().and_then(|own| expand(own, catalogue, &hierarchy, cycle)).unzip();
+        let (expanded, plans) =
+            contract.as_ref().and_then(|own| expand(own, catalogue, &hierarchy, (cycle, rules))).unzip();
         let mut contract = expanded.or(contract);
         let payer_clauses = contract.as_mut().map(Contract::clauses_paid_by_root).unwrap_or_default();
         PreparedTerms { hierarchy, contract, plans: plans.unwrap_or_default(), payer_clauses }

@@ -87,7 +87,7 @@ pub struct TriggerDocument {
     /// The bill lines that count towards the threshold.
     pub scope: ScopeDocument,
     /// The spend that unlocks the discount. It is compared with the total of the bill lines in the trigger's `scope`,
-    /// after earlier clauses have been applied.
+    /// after earlier discounts and before credits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spend: Option<String>,
     /// The quantity of usage that unlocks the discount. It is compared with the total quantity of the bill lines in the

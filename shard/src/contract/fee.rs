@@ -3,10 +3,9 @@
 use super::document_clause::{FeeBase, FeePer};
 use super::document_scope::Per;
 use super::steps::Steps;
-use crate::base::calendar::Calendar;
 use crate::base::id::AccountId;
+use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
-use crate::base::time::CycleId;
 use crate::pricing::active::Prorating;
 
 /// A percentage of spend.
@@ -35,15 +34,15 @@ pub struct FeePart {
 }
 
 impl PercentFee {
-    /// The parts of a fee of a cycle on a base; none is zero. `None` on overflow, which the limits at apply exclude.
-    pub fn parts(&self, base: Money, cycle: CycleId, calendar: &Calendar) -> Option<Vec<FeePart>> {
+    /// The parts of a fee on a base that covers a `span` of the tiers; none is zero. `None` on overflow, which the
+    /// limits at apply exclude.
+    pub fn parts(&self, base: Money, span: &LadderSpan, minimum: Money) -> Option<Vec<FeePart>> {
         let mut parts = Vec::new();
-        for (tier, part) in self.tiers.cut(base.0) {
+        for (tier, part) in self.tiers.cut_span(span, base.0) {
             let amount = Money(part).share(self.tiers.steps[tier].rate)?;
             parts.push(FeePart { tier: Some(tier), base: Money(part), amount });
         }
         let sum = checked_sum(parts.iter().map(|part| part.amount))?;
-        let minimum = self.prorating.of(self.minimum, cycle, calendar).unwrap_or_default();
         if sum < minimum {
             parts.push(FeePart { tier: None, base, amount: minimum.checked_sub(sum)? });
         }
@@ -133,7 +132,9 @@ mod tests {
                 account: None,
                 service: "support".into(),
             };
-            let parts = fee.parts(base.parse().unwrap(), "2026-09".parse().unwrap(), &Calendar::default()).unwrap();
+            let minimum = fee.prorating.of(fee.minimum, "2026-09".parse().unwrap(), &Default::default());
+            let spend: Money = base.parse().unwrap();
+            let parts = fee.parts(spend, &LadderSpan::up_to(spend.0), minimum.unwrap_or_default()).unwrap();
             let found: Vec<String> = parts.iter().map(|part| part.amount.to_string()).collect();
             assert_eq!(found, expected, "{base}");
         }

@@ -46,6 +46,7 @@ mod subscribe_plan;
 pub mod subscription;
 #[doc(hidden)]
 pub mod subscription_history;
+pub mod succession;
 pub mod tax;
 pub mod terms;
 pub mod tiered_rate;

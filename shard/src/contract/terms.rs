@@ -391,9 +391,15 @@ impl Contract {
     }
 
     /// How narrow the narrowest clause of an exclusive group is that holds for a line; the widest scope where none
-    /// does.
-    pub fn narrowest(&self, group: &str, cycle: CycleId, subject: &Subject<'_>) -> Granularity {
-        let of_group = |clause: &&Clause| clause.exclusive_group.as_deref() == Some(group);
+    /// does. Only the clauses that are `eligible` compete.
+    pub fn narrowest(
+        &self,
+        group: &str,
+        cycle: CycleId,
+        subject: &Subject<'_>,
+        eligible: impl Fn(&Clause) -> bool,
+    ) -> Granularity {
+        let of_group = |clause: &&Clause| clause.exclusive_group.as_deref() == Some(group) && eligible(clause);
         let clauses = self.clauses.iter().filter(of_group);
         let holding = clauses.filter(|clause| clause.is_in_force(cycle) && clause.holds(subject));
         holding.map(|clause| clause.scope.granularity()).max().unwrap_or_default()

@@ -70,6 +70,16 @@ pub struct Prorating {
 }
 
 impl Prorating {
+    /// The local time that counts. By days, the first counts and the last does not.
+    pub fn counted(&self, calendar: &Calendar) -> Span {
+        let day = |at: Timestamp| match self.prorate {
+            Prorate::Days => Timestamp(at.0.saturating_sub(at.0.rem_euclid(DAY))),
+            _ => at,
+        };
+        let span = self.span.written(calendar);
+        Span { from: day(span.from), to: span.to.map(day) }
+    }
+
     /// What of an amount holds in a cycle; `None` where nothing of the cycle counts.
     pub fn of(&self, amount: Money, cycle: CycleId, calendar: &Calendar) -> Option<Money> {
         prorated(amount, self.prorate, &[self.span.written(calendar)], &calendar.period(cycle))

@@ -47,9 +47,7 @@ impl<'i> UsagePeriods<'i> {
 
         let id: &PriceId = match &line.source {
             Source::FreePool { pool } => {
-                return span(
-                    terms.grants.iter().filter(|grant| grant.name == *pool).flat_map(|grant| grant.times_of(sku)),
-                );
+                return span(terms.grants.iter().flat_map(|grant| grant.times_under(pool, sku)));
             }
             Source::PricePart { part: PricePart::YearToDate | PricePart::AsPaid, .. } => return None,
             Source::Price { price, .. } | Source::FreeUnits { price } | Source::PricePart { price, .. } => price,
@@ -94,7 +92,7 @@ impl<'i> Plans<'i> {
         let mut hierarchy = Hierarchy::create(&serde_json::from_str(&document.to_string()).ok()?);
         hierarchy.calendar = invoice.calendar.clone();
 
-        let (_, terms) = expand(&contract, catalogue, &hierarchy, body.cycle)?;
+        let (_, terms) = expand(&contract, catalogue, &hierarchy, (body.cycle, body.rules()))?;
         Some(Plans { catalogue, terms, groups: subscribers.iter().filter_map(|who| who.group().cloned()).collect() })
     }
 }

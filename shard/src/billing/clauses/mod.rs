@@ -4,8 +4,10 @@ pub(super) mod charge_names;
 pub(super) mod coupon_months;
 pub mod deficit;
 pub mod derived;
+mod discounted_fees;
 mod refunded_prepayment;
 mod settled_amounts;
+mod shared_cycle;
 pub mod stage;
 pub mod stage_amount;
 pub mod stage_charge;
@@ -14,6 +16,7 @@ pub mod stage_rate;
 pub(super) mod stage_tax;
 pub mod stage_waiver;
 pub(super) mod tax_lines;
+mod triggers;
 
 #[cfg(test)]
 mod clause_test;

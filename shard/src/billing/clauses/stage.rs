@@ -8,12 +8,11 @@ use super::charge_names::ChargeNames;
 use super::derived::{DerivedLine, derived, overflow};
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
-use crate::base::wide::{Rounding, multiply_divide};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
-use crate::contract::document_scope::{Per, PercentBase};
-use crate::contract::percent::{Percent, Trigger};
+use crate::contract::document_scope::PercentBase;
+use crate::contract::percent::Percent;
 use crate::contract::private_rate::PrivateRate;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
@@ -42,21 +41,6 @@ struct SlicePart {
     current: Money,
 }
 
-/// What is left of an item's fees for the days of a plan's discount. `None` on overflow.
-fn covered(clause: &Clause, draft: &Draft<'_>, item: usize) -> Option<Money> {
-    let (mut whole, mut within) = (0_i128, 0_i128);
-    for line in draft.charged(item) {
-        let Source::Fee { subscription, part, .. } = &line.source else { continue };
-        let (days, length) = clause.covers(subscription, part);
-        whole = whole.checked_add(line.amount.0)?;
-        within = within.checked_add(multiply_divide(line.amount.0, days.into(), length.into(), Rounding::HalfUp)?)?;
-    }
-    if whole <= 0 {
-        return Some(Money::ZERO);
-    }
-    multiply_divide(draft.net[item].0, within.clamp(0, whole), whole, Rounding::HalfUp).map(Money)
-}
-
 impl<'a> Terms<'a> {
     /// Applies one stage's clauses, in their order, to all bills of the hierarchy.
     pub fn apply(&self, stage: Stage, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
@@ -72,6 +56,7 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         for clause in self.contract.clauses_of(stage, self.cycle) {
             self.refill_funders(Some(clause), drafts)?;
+            self.evaluate_triggers(clause, drafts)?;
             match &clause.mechanism {
                 Mechanism::PrivateRate(rate) => {
                     for draft in drafts.iter_mut() {
@@ -149,20 +134,21 @@ impl<'a> Terms<'a> {
     }
 
     fn percent(&self, clause: &Clause, percent: &Percent, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
-        let reached = self.triggered(percent.trigger.as_ref(), drafts)?;
-        for index in (0..drafts.len()).filter(|index| reached[*index]) {
-            let items = self.usage_items(clause, &drafts[index]);
-            let mut bases = self.bases(clause, percent.base, items, &drafts[index])?;
+        for draft in drafts.iter_mut() {
+            if percent.trigger.is_some() && draft.triggers.get(&clause.id) != Some(&true) {
+                continue;
+            }
+            let items = self.usage_items(clause, draft);
+            let mut bases = self.bases(clause, percent.base, items, draft)?;
             if clause.plan_fees.as_ref().is_some_and(|fees| !fees.is_empty()) {
-                let fees =
-                    (0..drafts[index].items.len()).map(|item| Some((item, covered(clause, &drafts[index], item)?)));
+                let fees = (0..draft.items.len()).map(|item| Some((item, self.discounted_fees(clause, draft, item)?)));
                 bases.extend(fees.collect::<Option<Vec<_>>>().ok_or_else(|| overflow(clause))?);
                 bases.sort_unstable();
             }
             if let Some(earlier) = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first() {
-                self.limit_coupon(clause, earlier, &drafts[index], &mut bases);
+                self.limit_coupon(clause, earlier, draft, &mut bases);
             }
-            self.take_share(clause, (percent.share, percent.base), bases, &mut drafts[index])?;
+            self.take_share(clause, (percent.share, percent.base), bases, draft)?;
         }
         self.note_coupon(clause, drafts).ok_or_else(|| overflow(clause))
     }
@@ -239,33 +225,5 @@ impl<'a> Terms<'a> {
             }
             parts = others;
         }
-    }
-
-    /// Of each draft: whether the trigger, if there is one, is reached.
-    fn triggered(&self, trigger: Option<&Trigger>, drafts: &[Draft<'_>]) -> Result<Vec<bool>, FoldError> {
-        let Some(trigger) = trigger else { return Ok(vec![true; drafts.len()]) };
-        let sums: Option<Vec<(Money, Quantity)>> = drafts.iter().map(|draft| self.reach(trigger, draft)).collect();
-        let overflow = || FoldError::Overflow { what: "the total that a trigger counts".to_owned() };
-        let sums = sums.ok_or_else(overflow)?;
-        Ok(match trigger.per {
-            Per::Payer => sums.iter().map(|(spend, quantity)| trigger.is_reached(*spend, *quantity)).collect(),
-            Per::Customer => {
-                let spend = checked_sum(sums.iter().map(|sum| sum.0)).ok_or_else(overflow)?;
-                let quantity = sums.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(*own));
-                vec![trigger.is_reached(spend, quantity.ok_or_else(overflow)?); drafts.len()]
-            }
-        })
-    }
-
-    /// Net amount and quantity of a trigger's scope in one draft.
-    fn reach(&self, trigger: &Trigger, draft: &Draft<'_>) -> Option<(Money, Quantity)> {
-        let (mut spend, mut quantity) = (Money::ZERO, Quantity::ZERO);
-        for (item, index) in draft.items.iter().enumerate() {
-            if self.is_in(&trigger.scope, draft, item) {
-                spend = spend.checked_add(draft.net[item])?;
-                quantity = quantity.checked_add(Quantity(self.quantities[*index]))?;
-            }
-        }
-        Some((spend, quantity))
     }
 }

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 
 use super::derived::{DerivedLine, derived, overflow, tier_of};
 use super::settled_amounts::Ceilings;
+use super::shared_cycle::OtherDays;
 use crate::base::id::AccountId;
-use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, checked_sum};
+use crate::base::time::Period;
 use crate::billing::draft::{Draft, ItemIndex, Terms, change_of, take_parts};
 use crate::billing::input::FoldError;
+use crate::billing::portion::{Portion, running_size};
 use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::Commitment;
@@ -17,7 +19,8 @@ use crate::contract::credit::{Credit, Eligible, FixedDiscount};
 use crate::contract::document_clause::Measure;
 use crate::contract::document_scope::Per;
 use crate::contract::prepayment::Prepayment;
-use crate::contract::terms::Clause;
+use crate::contract::succession::Term;
+use crate::contract::terms::{Clause, Mechanism};
 use crate::contract::volume::{BandDiscount, Volume};
 
 /// The text of a line that charges what later bills drew of what had come back to a balance.
@@ -40,7 +43,8 @@ impl<'a> Terms<'a> {
             let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
             let progress = self.progress(clause, volume.yearly.as_ref(), volume.per, &group, drafts);
             let whole = if volume.measure == Measure::Spend { total.0 } else { quantity.0 };
-            let span = progress.as_ref().map_or_else(|| LadderSpan::up_to(whole), |own| own.span(whole));
+            let in_cycle = || self.volume_of_other_days(clause, volume, &group, drafts).span(&volume.bands, whole);
+            let span = progress.as_ref().map_or_else(in_cycle, |own| own.span(whole));
             if let Some(progress) = &progress {
                 let brought: Vec<(usize, i128)> = match volume.measure {
                     Measure::Spend => indexes.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),
@@ -89,6 +93,27 @@ impl<'a> Terms<'a> {
         Ok(())
     }
 
+    /// The quantity of a dated clause's scope on its other days, or the spend before the bands of those days.
+    fn volume_of_other_days(
+        &self,
+        clause: &Clause,
+        volume: &Volume,
+        group: &[usize],
+        drafts: &[Draft<'_>],
+    ) -> OtherDays {
+        let mut other_days = OtherDays::default();
+        for draft in group.iter().map(|position| &drafts[*position]).filter(|_| !clause.days.is_empty()) {
+            let mut spend = draft.net.clone();
+            self.lines_of_succession(clause, draft).into_iter().for_each(|(item, line)| spend[item].0 -= line.amount.0);
+            for (item, is_before) in self.items_of_other_days(clause, draft) {
+                let is_spend = volume.measure == Measure::Spend;
+                other_days
+                    .add(is_before, if is_spend { spend[item].0.max(0) } else { self.quantities[draft.items[item]] });
+            }
+        }
+        other_days
+    }
+
     /// Quantities of a clause's scope in some drafts, by their places.
     fn quantities(
         &self,
@@ -108,7 +133,11 @@ impl<'a> Terms<'a> {
         fixed: &FixedDiscount,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
-        let overflow = || overflow(clause);
+        let (overflow, succession) = (|| overflow(clause), self.succession(clause));
+        if let Some(first) = succession.iter().min_by_key(|term| term.position) {
+            let groups = if std::ptr::eq(first.clause, clause) { self.together(fixed.per, drafts) } else { Vec::new() };
+            return groups.iter().try_for_each(|group| self.shared_discount(&succession, group, drafts));
+        }
         for group in self.together(fixed.per, drafts) {
             let payer = group.first().map(|index| drafts[*index].payer).filter(|_| fixed.per == Per::Payer);
             let balance = BalanceKey::new(BalanceKind::Discount, clause.id.as_str()).of_payer(payer);
@@ -132,6 +161,35 @@ impl<'a> Terms<'a> {
             }
         }
         self.note_coupon(clause, drafts).ok_or_else(overflow)
+    }
+
+    /// Takes off the one amount that fixed discounts share if they succeed each other within the cycle.
+    fn shared_discount(&self, terms: &[Term<'_>], group: &[usize], drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
+        let (first, last) = (terms[0], terms[terms.len() - 1]);
+        let (period, overflow) = (Period { until: last.time.until, ..first.time }, || overflow(first.clause));
+        let owing = |term: &Term<'_>| self.owing(drafts, group, |draft| self.usage_items(term.clause, draft));
+        let by_term = Vec::from_iter(terms.iter().map(owing));
+        let net = |(draft, item): &ItemIndex| drafts[*draft].net[*item];
+
+        let (mut portions, mut off, mut total) = (Vec::new(), 0, Money::ZERO);
+        for (Term { clause, time, .. }, indexes) in terms.iter().zip(&by_term) {
+            let Mechanism::FixedDiscount(fixed) = &clause.mechanism else { continue };
+            portions.push(Portion { size: fixed.amount.0, time: *time, period, is_prorated: true });
+            let owed = checked_sum(indexes.iter().map(net)).ok_or_else(overflow)?;
+            off += (running_size(&portions, period.until) - off).clamp(0, owed.0);
+            total = total.checked_add(owed).ok_or_else(overflow)?;
+        }
+        let (off, indexes) = (self.round_off(Money(off)).ok_or_else(overflow)?.min(total), by_term.concat());
+        if off <= Money::ZERO {
+            return Ok(());
+        }
+        let nets = Vec::from_iter(indexes.iter().map(|index| net(index).0));
+        let ceilings = self.ceilings(first.clause, (&indexes, drafts), None);
+        let mut parts = self.divided_within(off, (&indexes, &nets), &ceilings).into_iter();
+        for (term, indexes) in terms.iter().zip(&by_term) {
+            take_parts(term.clause, false, parts.by_ref().take(indexes.len()).collect(), indexes, drafts)?;
+        }
+        Ok(())
     }
 
     /// The amount that a lasting discount can take off. A part that returns in this cycle is available at once, so that

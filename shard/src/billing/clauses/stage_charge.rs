@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::shared_cycle::OtherDays;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::time::Period;
@@ -30,6 +31,9 @@ struct BaseAmounts {
     sum: Money,
     /// What each item brings to it.
     items: Vec<(usize, Money)>,
+    other_days: OtherDays,
+    /// The fees of the clauses that share the cycle and its minimum with this one.
+    charged: Money,
 }
 
 impl BaseAmounts {
@@ -48,34 +52,22 @@ impl<'a> Terms<'a> {
         fee: &PercentFee,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
-        let overflow = || overflow(clause);
+        let (overflow, minimum) = (|| overflow(clause), self.limit_of(clause).unwrap_or_default());
         for draft in drafts.iter_mut() {
             if fee.base == FeeBase::Net && !fee.tiered {
                 self.share_of_year_to_date(clause, (fee.tiers.steps[0].rate, PercentBase::Stage), draft)?;
             }
 
-            // Sum the spend under the account that bears its fee.
-            let mut bases: BTreeMap<AccountId, BaseAmounts> = BTreeMap::new();
-            for item in self.items_of_now(clause, draft) {
-                let bearer = match fee.per {
-                    FeePer::Account => self.account(draft, item).clone(),
-                    FeePer::Payer => self.bearer(fee.account.as_ref(), draft),
-                };
-                let own = match fee.base {
-                    FeeBase::Net => Some(draft.net[item]),
-                    FeeBase::List => self.sum(draft, item, |stage| stage == Stage::Usage),
-                };
-                let base = bases.entry(bearer).or_default();
-                base.add(item, own.ok_or_else(overflow)?).ok_or_else(overflow)?;
-            }
-            if fee.per == FeePer::Account && !fee.tiered && fee.minimum.is_zero() {
+            let bases = self.fee_bases(clause, fee, draft).ok_or_else(overflow)?;
+            if fee.per == FeePer::Account && !fee.tiered && fee.minimum.is_zero() && minimum.is_zero() {
                 self.share_of_accounts(clause, fee, bases, draft)?;
                 continue;
             }
 
             // Each tier and the minimum get a line. An interim bill does not charge the minimum.
             for (bearer, base) in bases {
-                let mut parts = fee.parts(base.sum, self.cycle, &self.hierarchy.calendar).ok_or_else(overflow)?;
+                let (span, minimum) = (base.other_days.span(&fee.tiers, base.sum.0), Money(minimum.0 - base.charged.0));
+                let mut parts = fee.parts(base.sum, &span, minimum).ok_or_else(overflow)?;
                 parts.retain(|part| part.tier.is_some() || !self.interim);
                 let exact: Vec<Money> = parts.iter().map(|part| part.amount).collect();
                 let mut charge = None;
@@ -100,6 +92,40 @@ impl<'a> Terms<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Sums the spend under the account that bears its fee. `None` on overflow.
+    fn fee_bases(
+        &self,
+        clause: &Clause,
+        fee: &PercentFee,
+        draft: &Draft<'_>,
+    ) -> Option<BTreeMap<AccountId, BaseAmounts>> {
+        let bearer = |item| match fee.per {
+            FeePer::Account => self.account(draft, item).clone(),
+            FeePer::Payer => self.bearer(fee.account.as_ref(), draft),
+        };
+        let spend = |item: usize| match fee.base {
+            FeeBase::Net => Some(draft.net[item]),
+            FeeBase::List => self.sum(draft, item, |stage| stage == Stage::Usage),
+        };
+        let mut bases: BTreeMap<AccountId, BaseAmounts> = BTreeMap::new();
+        for item in self.items_of_now(clause, draft) {
+            bases.entry(bearer(item)).or_default().add(item, spend(item)?)?;
+        }
+
+        // Spend on any day of a succession makes its minimum due.
+        for item in self.succession(clause).iter().flat_map(|term| self.items_of_now(term.clause, draft)) {
+            bases.entry(bearer(item)).or_default();
+        }
+        for (item, is_before) in self.items_of_other_days(clause, draft) {
+            let spend = spend(item)?;
+            bases.entry(bearer(item)).and_modify(|base| base.other_days.add(is_before, spend.0));
+        }
+        for (item, line) in self.lines_of_succession(clause, draft) {
+            bases.entry(self.account(draft, item).clone()).and_modify(|base| base.charged.0 += line.amount.0);
+        }
+        Some(bases)
     }
 
     /// Charges each account its part of one percentage of what all of a payer's accounts came to.
@@ -255,11 +281,7 @@ impl<'a> Terms<'a> {
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        let Some(amount) =
-            limit.prorating.of(limit.amount, self.cycle, &self.hierarchy.calendar).filter(|_| !self.interim)
-        else {
-            return Ok(());
-        };
+        let Some(amount) = self.limit_of(clause).filter(|_| !self.interim) else { return Ok(()) };
         // Of a payer that is named also where it has no bill yet: then its group is empty.
         let groups: Vec<(&AccountId, Vec<usize>)> = match (limit.per, &limit.payer) {
             (Per::Customer, named) => vec![(self.payer_of(named.as_ref()), (0..drafts.len()).collect())],
@@ -319,9 +341,7 @@ impl<'a> Terms<'a> {
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        let Some(amount) = limit.prorating.of(limit.amount, self.cycle, &self.hierarchy.calendar) else {
-            return Ok(());
-        };
+        let Some(amount) = self.limit_of(clause) else { return Ok(()) };
         for group in self.together(limit.per, drafts) {
             let base = self.before_credits(clause, &group, drafts).ok_or_else(overflow)?;
             let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));

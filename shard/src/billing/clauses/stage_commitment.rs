@@ -2,6 +2,7 @@
 //! and of what is missing.
 
 use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::shared_cycle::OtherDays;
 use super::stage_rate::{Cuts, Ladder, PaidSlice, cut};
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::billing::body::bill::Source;
@@ -34,7 +35,8 @@ impl<'a> Terms<'a> {
 
         // What lies beyond costs more.
         let progress = self.progress(clause, own.yearly.as_ref(), Per::Customer, &group, drafts);
-        let Cuts { runs, unseen } = cut(&own.steps, progress, &mut paid, &ladders, drafts).ok_or_else(overflow)?;
+        let cuts = cut(&own.steps, (progress, OtherDays::default()), &mut paid, &ladders, drafts);
+        let Cuts { runs, unseen } = cuts.ok_or_else(overflow)?;
         self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.position, paid.current)), drafts)?;
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
         self.year_to_date(clause, Per::Customer, &group, unseen, drafts)?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::shared_cycle::OtherDays;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::billing::adjustments::commission::reversed_sales;
@@ -44,6 +45,10 @@ pub(super) struct AnnualProgress {
     balance: BalanceKey,
     /// What earlier cycles brought.
     before: i128,
+    /// The parts of that which are still in the balances of the clauses that this one succeeds.
+    inherited: Vec<(BalanceKey, Money)>,
+    /// The draft that moves them.
+    first_draft: usize,
     /// Spend or a seller's sales of other cycles that come back, by the places of drafts.
     returned: Vec<(usize, i128)>,
     /// What the clause's steps had made of that spend. It comes back with it, so the ladder must not count it again.
@@ -78,8 +83,12 @@ impl AnnualProgress {
         brought: impl IntoIterator<Item = (usize, i128)>,
         drafts: &mut [Draft<'_>],
     ) -> Option<()> {
-        let before = Money(self.before);
-        let mut sum = before;
+        let (mut before, mut sum) = (Money(self.before), Money(self.before));
+        self.inherited.iter().for_each(|(_, amount)| before.0 -= amount.0);
+        for (balance, amount) in &self.inherited {
+            drafts[self.first_draft].draw(balance, *amount, -*amount)?;
+            drafts[self.first_draft].draw(&self.balance, before, *amount)?;
+        }
         let mut by_draft: BTreeMap<usize, i128> = BTreeMap::new();
         for (draft, amount) in brought.into_iter().chain(self.returned.iter().map(|(draft, own)| (*draft, -own))) {
             sum = sum.checked_add(Money(amount))?;
@@ -103,7 +112,7 @@ pub(in crate::billing) struct Cuts {
 /// what it has of which run. `None` on overflow.
 pub(super) fn cut(
     tiers: &Steps,
-    progress: Option<AnnualProgress>,
+    (progress, other_days): (Option<AnnualProgress>, OtherDays),
     paid: &mut [PaidSlice],
     ladders: &[Ladder],
     drafts: &mut [Draft<'_>],
@@ -111,7 +120,7 @@ pub(super) fn cut(
     let size = |slice: &Vec<usize>| slice.iter().map(|line| paid[*line].left).sum::<i128>();
     let sizes: Vec<Vec<i128>> = ladders.iter().map(|ladder| ladder.values().map(size).collect()).collect();
     let whole = sizes.iter().flatten().sum();
-    let span = progress.as_ref().map_or_else(|| LadderSpan::up_to(whole), |progress| progress.span(whole));
+    let span = progress.as_ref().map_or_else(|| other_days.span(tiers, whole), |progress| progress.span(whole));
     if let Some(progress) = &progress {
         progress.post(paid.iter().map(|paid| (paid.position.0, paid.left)), drafts)?;
     }
@@ -146,7 +155,12 @@ impl<'a> Terms<'a> {
     ) -> Option<AnnualProgress> {
         let (yearly, first) = (yearly?, group.first()?);
         let own = Some(drafts[*first].payer).filter(|_| per == Per::Payer);
-        let balance = yearly.balance(&clause.id, yearly.begins(self.cycle)?, own);
+        let begins = yearly.begins(self.cycle)?;
+        let balance = yearly.balance(&clause.id, begins, own);
+        let inherited = self.successions.before(clause).map(|earlier| yearly.balance(&earlier.id, begins, own));
+        let inherited = inherited.map(|balance| (balance.clone(), self.used_of(&balance)));
+        let inherited = Vec::from_iter(inherited.filter(|(_, amount)| !amount.is_zero()));
+        let before = inherited.iter().fold(self.used_of(&balance).0, |sum, (_, amount)| sum.saturating_add(amount.0));
 
         // What was counted in another year leaves this one as it is.
         let year = balance.period.filter(|_| balance.kind == BalanceKind::Spend);
@@ -168,7 +182,7 @@ impl<'a> Terms<'a> {
         let returned = group.iter().map(|position| (*position, returned(*position))).collect();
         let of_steps = group.iter().map(|position| returned_of(*position, BalanceKind::YearToDate));
         let returned_steps = Money(of_steps.fold(0, i128::saturating_add));
-        Some(AnnualProgress { before: self.used_of(&balance).0, balance, returned, returned_steps })
+        Some(AnnualProgress { before, inherited, first_draft: *first, balance, returned, returned_steps })
     }
 
     /// Notes amounts of items as tallies of a clause, where its ladder is one of spend over a contract year.
@@ -199,7 +213,13 @@ impl<'a> Terms<'a> {
             if let Some(progress) = &mut progress {
                 self.leave_out_reversed_sales(clause, progress, &group, drafts);
             }
-            let cut = cut(&rate.tiers, progress, &mut paid, &ladders, drafts);
+            let mut other_days = OtherDays::default();
+            for draft in group.iter().map(|position| &drafts[*position]) {
+                for (item, is_before) in self.items_of_other_days(clause, draft) {
+                    draft.paid_slices(item).for_each(|(_, quantity)| other_days.add(is_before, quantity.0));
+                }
+            }
+            let cut = cut(&rate.tiers, (progress, other_days), &mut paid, &ladders, drafts);
             let Cuts { runs, .. } = cut.ok_or_else(|| overflow(clause))?;
             self.price(clause, rate, &runs, paid, drafts)?;
         }

@@ -71,6 +71,7 @@ impl Terms<'_> {
                 let entitled = waiver.entitled(*quantity).ok_or_else(overflow)?;
                 periods.entry(*hour).or_default().push((positions[account], entitled));
             }
+            periods.values_mut().for_each(|entitled| self.deduct_waived(clause, &group, drafts, entitled));
             let mut by_period: BTreeMap<u32, Vec<Lot>> = BTreeMap::new();
             for lot in lots {
                 by_period.entry(if waiver.hourly { lot.begins / 60 } else { 0 }).or_default().push(lot);
@@ -91,6 +92,17 @@ impl Terms<'_> {
             by_payer.iter().try_for_each(|(payer, taken)| self.waive(clause, waiver, taken, &mut drafts[*payer]))?;
         }
         Ok(())
+    }
+
+    /// Waivers that succeed each other within the cycle share one entitlement.
+    fn deduct_waived(&self, clause: &Clause, group: &[usize], drafts: &[Draft<'_>], entitled: &mut [(usize, i128)]) {
+        let lines = group.iter().flat_map(|position| self.lines_of_succession(clause, &drafts[*position]));
+        let waived = lines.filter_map(|(_, line)| line.quantity).fold(0, |sum, units| units.0.saturating_add(sum));
+        if waived > 0 {
+            let units = Vec::from_iter(entitled.iter().map(|(_, units)| *units));
+            let parts = prorata(waived.min(units.iter().copied().fold(0, i128::saturating_add)), &units);
+            entitled.iter_mut().zip(parts).for_each(|((_, units), part)| *units -= part);
+        }
     }
 
     /// What each account used of the source, by hour where the waiver is used so, else all at 0.

@@ -36,7 +36,7 @@ pub fn narrowest<'a>(
     let groups: BTreeSet<&Arc<str>> =
         contract.clauses.iter().filter_map(|clause| clause.exclusive_group.as_ref()).collect();
     let of_series = |group: &Arc<str>| {
-        used.iter().map(|used| contract.narrowest(group, cycle, &subject_of(catalogue, used))).collect()
+        used.iter().map(|used| contract.narrowest(group, cycle, &subject_of(catalogue, used), |_| true)).collect()
     };
     groups.into_iter().map(|group| (group, of_series(group))).collect()
 }

@@ -1,17 +1,17 @@
-//! What the allowances of a subscription grant (BILLING.md decision 23). A *grant* is the units of one allowance of one
-//! plan for one period. Its size follows from the timeline, so balances only count what was used of it.
+//! The grants of a subscription's allowances. A grant is the free units of one period, which all of the period's plans
+//! share. Its size follows from the timeline, so balances only count the used units.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ethnum::I256;
-
+use super::lineage::Lineages;
 use crate::base::id::{ClauseId, PriceId};
 use crate::base::money::{Money, Quantity};
 use crate::base::time::{Period, Timestamp};
-use crate::base::wide::{Rounding, divide};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::portion::{Portion, final_size, running_size};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document::Settle;
-use crate::contract::timeline::{Phase, PhaseStatus};
+use crate::contract::timeline::Phase;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Allowance, SkuIndex};
 use crate::pricing::document_fee::FeePeriod;
@@ -19,19 +19,30 @@ use crate::pricing::document_fee::FeePeriod;
 /// Units that can be used in a cycle.
 #[derive(Clone, Debug)]
 pub struct Grant {
-    /// Of its allowance, on bills.
+    /// The name on bills and the size, after the last change in its period.
     pub name: PriceId,
-    pub subscription: ClauseId,
     pub units: Quantity,
+    /// The same before each change, in order of time.
+    pub parts: Vec<GrantPart>,
+    pub subscription: ClauseId,
     /// From the beginning of its period until it lapses.
     pub life: Period,
-    /// What was used of it, where it outlives a cycle.
+    /// Counts the used units, if it outlives a cycle.
     pub balance: Option<BalanceKey>,
+    /// The balances under the names of other plans, to which earlier cycles may have posted.
+    pub other_balances: Vec<BalanceKey>,
     /// When in the cycle it can be used, and for which SKUs.
     pub usable: Vec<(Period, BTreeSet<SkuIndex>)>,
     pub is_shared: bool,
-    /// Under `keep_included`: the times of changes, each with the units that earlier usage had without it.
-    pub before_changes: Vec<(Timestamp, Quantity)>,
+}
+
+/// A grant as it is for usage that ends by `until`.
+#[derive(Clone, Debug)]
+pub struct GrantPart {
+    pub until: Timestamp,
+    pub name: PriceId,
+    /// Including the units that earlier usage took.
+    pub units: Quantity,
 }
 
 impl Grant {
@@ -40,97 +51,158 @@ impl Grant {
         self.usable.iter().filter(move |(_, skus)| skus.contains(&sku)).map(|(time, _)| *time)
     }
 
-    /// What earlier cycles have left of it. A later version of its plan may have let it last longer since.
+    /// The times at which bills show it under a `name`.
+    pub fn times_under(&self, name: &PriceId, sku: SkuIndex) -> impl Iterator<Item = Period> {
+        let starts = [Span::ALWAYS.from].into_iter().chain(self.parts.iter().map(|part| part.until));
+        let ends = self.parts.iter().map(|part| (Some(part.until), &part.name)).chain([(None, &self.name)]);
+        let spans = starts.zip(ends).filter(move |(_, (_, known))| *known == name);
+        spans.flat_map(move |(from, (to, _))| {
+            self.times_of(sku).filter_map(move |time| Span { from, to }.part_of(&time))
+        })
+    }
+
+    /// The units that earlier cycles have left. A later version of its plan may have let it last longer since.
     pub fn left(&self, balances: &BTreeMap<BalanceKey, Money>) -> Quantity {
         Quantity(self.units.0.saturating_sub(self.used_before(balances)).max(0))
     }
 
-    /// The units for usage that ends by a time, including those already used.
-    pub(in crate::billing) fn units_until(&self, end: Timestamp) -> Quantity {
-        self.before_changes
-            .iter()
-            .filter(|(change, _)| end <= *change)
-            .fold(self.units, |most, (_, units)| most.max(*units))
+    /// The name and the units for usage that ends by a time.
+    pub fn until(&self, end: Timestamp) -> (&PriceId, Quantity) {
+        let part = self.parts.iter().find(|part| end <= part.until);
+        part.map_or((&self.name, self.units), |part| (&part.name, part.units))
     }
 
     pub(in crate::billing) fn used_before(&self, balances: &BTreeMap<BalanceKey, Money>) -> i128 {
-        let Some(own) = &self.balance else { return 0 };
-        let first = BalanceKey { period: Some(Period { until: self.life.from, ..self.life }), ..own.clone() };
-        let last = BalanceKey { period: Some(Period { until: Timestamp::END, ..self.life }), ..own.clone() };
-        balances.range(first..=last).fold(0, |sum: i128, (_, used)| sum.saturating_add(used.0))
+        let lapsing =
+            |key: &BalanceKey, until| BalanceKey { period: Some(Period { until, ..self.life }), ..key.clone() };
+        let keys = self.balance.iter().chain(&self.other_balances);
+        let postings = keys.flat_map(|key| balances.range(lapsing(key, self.life.from)..=lapsing(key, Timestamp::END)));
+        postings.fold(0, |sum: i128, (_, used)| sum.saturating_add(used.0))
     }
 }
 
-/// A grant while the phases of its period are added up.
-struct Share<'c> {
-    /// As the latest of those phases has it.
+/// The contribution of one phase to a grant.
+struct Contribution<'c> {
     allowance: &'c Allowance,
-    /// As late as any of them lets it.
+    portion: Portion,
     lapses: Timestamp,
-    /// It cannot be used before.
-    first_day: Timestamp,
-    /// Units times seats times nanoseconds.
-    sum: I256,
-    /// The length of its period.
-    length: i64,
-    /// The sum that it would have had without the change at each time.
-    before_changes: Vec<(Timestamp, I256)>,
+    /// The subscription has no later phase.
+    is_last: bool,
 }
 
 /// The grants of a subscription that can be used in a cycle. `lowers_fees` tells whether the changes from a time on
 /// lower the fees of a period.
-pub(in crate::billing) fn grants(
+pub(super) fn grants<'c>(
     subscription: &ClauseId,
-    phases: &[Phase<'_>],
+    (phases, lineages): (&[Phase<'c>], &Lineages<'c>),
     cycle: &Period,
     lowers_fees: &dyn Fn(Timestamp, &Period) -> bool,
 ) -> Vec<Grant> {
-    let mut shares: BTreeMap<(&PriceId, Timestamp), Share<'_>> = BTreeMap::new();
+    let mut by_period: BTreeMap<(&PriceId, Timestamp), Vec<Contribution<'_>>> = BTreeMap::new();
     let mut first_days: BTreeMap<&PriceId, Timestamp> = BTreeMap::new();
-    let reach = phases.iter().flat_map(|phase| &phase.plan.allowances).map(|own| own.carry_over).max().unwrap_or(0);
-    for (phase, allowance) in phases.iter().flat_map(|phase| phase.plan.allowances.iter().map(move |own| (phase, own)))
-    {
-        let first_day = *first_days.entry(&allowance.name).or_insert(phase.span.from);
-        let seats = if allowance.per_seat { phase.seats } else { Quantity::ONE };
-        let whole = I256::from(allowance.units.0) * I256::from(seats.0);
-
+    let carry_overs = phases.iter().flat_map(|phase| &phase.plan.allowances).map(|allowance| allowance.carry_over);
+    let reach = carry_overs.max().unwrap_or(0);
+    for (position, phase) in phases.iter().enumerate() {
         // Under `full` nothing of the period comes back, so all its units stay.
-        let next = phases.get(phases.partition_point(|own| own.span.from <= phase.span.from));
-        let is_paid_up = next.is_some_and(|own| own.settle == Settle::Full && Some(own.span.from) == phase.span.to);
+        let next = phases.get(position + 1);
+        let is_paid_up = next.is_some_and(|next| next.settle == Settle::Full && Some(next.span.from) == phase.span.to);
         let span = if is_paid_up { Span { to: None, ..phase.span } } else { phase.span };
-        for of in periods(phase, allowance.period, reach, first_day, cycle) {
-            let Some(time) = span.part_of(&of) else { continue };
-            let (length, lapses) = (
-                of.until.0 - of.from.0,
-                phase.anchor.boundary(allowance.period, of.until, allowance.carry_over as i32),
-            );
-            let new =
-                Share { allowance, lapses, first_day: time.from, sum: I256::ZERO, length, before_changes: Vec::new() };
-            let share = shares.entry((&allowance.name, of.from)).or_insert(new);
-            (share.allowance, share.lapses) = (allowance, share.lapses.max(lapses).min(Timestamp::END));
-            share.sum = match allowance.is_prorated {
-                true => {
-                    share.sum
-                        + whole * I256::from(share.length) * I256::from(time.until.0 - time.from.0) / I256::from(length)
-                }
-                false => share.sum.max(whole * I256::from(share.length)),
-            };
 
-            let is_cut_short = allowance.is_prorated && time.until < of.until && phase.status == PhaseStatus::Active;
-            if allowance.keep_included && is_cut_short && !lowers_fees(time.until, &of) {
-                let rest =
-                    whole * I256::from(share.length) * I256::from(of.until.0 - time.until.0) / I256::from(length);
-                // A monthly meter cannot split its usage at a change, but no usage follows an end.
-                share.before_changes.push((next.map_or(Timestamp::END, |_| time.until), share.sum + rest));
+        for allowance in &phase.plan.allowances {
+            let lineage = lineages.of(allowance);
+            let first_day = *first_days.entry(lineage).or_insert(phase.span.from);
+            let seats = if allowance.per_seat { phase.seats } else { Quantity::ONE };
+            let size = multiply_divide(allowance.units.0, seats.0, Quantity::ONE.0, Rounding::HalfUp);
+            for period in periods(phase, allowance.period, reach, first_day, cycle) {
+                let Some(time) = span.part_of(&period) else { continue };
+                let (size, is_prorated) = (size.unwrap_or(i128::MAX), allowance.is_prorated);
+                let lapses = phase.anchor.boundary(allowance.period, period.until, allowance.carry_over as i32);
+                by_period.entry((lineage, period.from)).or_default().push(Contribution {
+                    allowance,
+                    portion: Portion { size, time, period, is_prorated },
+                    lapses: lapses.min(Timestamp::END),
+                    is_last: next.is_none(),
+                });
             }
         }
     }
-    let all = shares.into_iter().map(|((_, from), share)| grant(subscription, from, &share, phases, cycle));
-    all.filter(|grant| !grant.usable.is_empty() && !grant.units.is_zero()).collect()
+
+    let grant = |((lineage, from), contributions): ((&PriceId, Timestamp), Vec<Contribution<'_>>)| {
+        let (first, last) = contributions.first().zip(contributions.last())?;
+        let life =
+            Period { from: from.max(Timestamp::FIRST), until: contributions.iter().map(|one| one.lapses).max()? };
+        let reach = Period { from: first.portion.time.from.max(cycle.from), until: life.until.min(cycle.until) };
+        let usable = Some(usable(phases, &reach, |allowance| lineages.of(allowance) == lineage));
+        let usable = usable.filter(|usable| !usable.is_empty())?;
+        let (parts, units) = sizes(&contributions, lowers_fees);
+
+        let outlives = life.from < cycle.from || cycle.until < life.until;
+        let mut balances = lineages.names(lineage).filter(|_| outlives).map(|name| {
+            let name = format!("{subscription}:{}", name.as_str().replacen('/', ":", 1));
+            BalanceKey { period: Some(life), ..BalanceKey::new(BalanceKind::Allowance, &name) }
+        });
+        (!units.is_zero() || parts.iter().any(|part| !part.units.is_zero())).then(|| Grant {
+            name: last.allowance.name.clone(),
+            units,
+            parts,
+            subscription: subscription.clone(),
+            life,
+            balance: balances.next(),
+            other_balances: balances.collect(),
+            usable,
+            is_shared: last.allowance.shared,
+        })
+    };
+    by_period.into_iter().filter_map(grant).collect()
+}
+
+/// The parts of a grant and its final size. Usage keeps the units that it had when it happened. The exception is a
+/// change that lowers the fees, or one paid day would buy a month's units.
+fn sizes(
+    contributions: &[Contribution<'_>],
+    lowers_fees: &dyn Fn(Timestamp, &Period) -> bool,
+) -> (Vec<GrantPart>, Quantity) {
+    let portions = Vec::from_iter(contributions.iter().map(|contribution| contribution.portion));
+    let final_units = Quantity(final_size(portions.iter().copied()));
+    let mut parts = Vec::new();
+    let mut following = (&contributions[contributions.len() - 1].allowance.name, final_units);
+    for (position, Contribution { allowance, portion, is_last, .. }) in contributions.iter().enumerate().rev() {
+        let mut units = Quantity(running_size(&portions[..=position], portion.period.until));
+        let after_change = final_units.max(following.1);
+        if units > after_change && lowers_fees(portion.time.until, &portion.period) {
+            units = after_change;
+        }
+        if (&allowance.name, units) != following {
+            // A monthly meter cannot split its usage at a change, but no usage follows an end.
+            let until = if *is_last { Timestamp::END } else { portion.time.until };
+            parts.push(GrantPart { until, name: allowance.name.clone(), units });
+            following = (&allowance.name, units);
+        }
+    }
+    parts.reverse();
+    (parts, final_units)
+}
+
+/// The times within `reach` at which a phase has an allowance of the grant, with that allowance's SKUs.
+fn usable<'c>(
+    phases: &[Phase<'c>],
+    reach: &Period,
+    is_of_grant: impl Fn(&'c Allowance) -> bool,
+) -> Vec<(Period, BTreeSet<SkuIndex>)> {
+    let mut usable: Vec<(Period, BTreeSet<SkuIndex>)> = Vec::new();
+    for phase in phases {
+        let allowance = phase.plan.allowances.iter().find(|allowance| is_of_grant(allowance));
+        let Some((time, allowance)) = phase.span.part_of(reach).zip(allowance) else { continue };
+        match usable.last_mut().filter(|(last, skus)| last.until == time.from && *skus == allowance.skus) {
+            Some((last, _)) => last.until = time.until,
+            None => usable.push((time, allowance.skus.clone())),
+        }
+    }
+    usable
 }
 
 /// The periods of an allowance that a phase may touch, and whose units may get to a cycle within `reach` more.
-fn periods<'p>(
+pub(in crate::billing) fn periods<'p>(
     phase: &'p Phase<'_>,
     kind: FeePeriod,
     reach: u32,
@@ -145,48 +217,4 @@ fn periods<'p>(
     let all =
         std::iter::successors(Some(first), move |of| (kind != FeePeriod::Once).then(|| anchor.period(kind, of.until)));
     all.take_while(|of| of.from < cycle.until.min(phase.span.end()))
-}
-
-fn grant(subscription: &ClauseId, from: Timestamp, share: &Share<'_>, phases: &[Phase<'_>], cycle: &Period) -> Grant {
-    let (allowance, life) = (share.allowance, Period { from: from.max(Timestamp::FIRST), until: share.lapses });
-    let units = |sum| {
-        let units = divide(sum, I256::from(Quantity::ONE.0) * I256::from(share.length), Rounding::HalfUp);
-        Quantity(i128::try_from(units).unwrap_or(i128::MAX))
-    };
-
-    // Any plan with an allowance of the same id goes on with the units.
-    let reach = Period { from: share.first_day.max(cycle.from), until: life.until.min(cycle.until) };
-    let mut usable: Vec<(Period, BTreeSet<SkuIndex>)> = Vec::new();
-    for phase in phases {
-        let same = phase.plan.allowances.iter().find(|own| own.id == allowance.id);
-        let Some((time, same)) = phase.span.part_of(&reach).zip(same) else { continue };
-        match usable.last_mut().filter(|(last, skus)| last.until == time.from && *skus == same.skus) {
-            Some((last, _)) => last.until = time.until,
-            None => usable.push((time, same.skus.clone())),
-        }
-    }
-
-    let outlives = life.from < cycle.from || cycle.until < life.until;
-    let balance = outlives.then(|| BalanceKey {
-        period: Some(life),
-        ..BalanceKey::new(
-            BalanceKind::Allowance,
-            &format!("{subscription}:{}", allowance.name.as_str().replacen('/', ":", 1)),
-        )
-    });
-    Grant {
-        name: allowance.name.clone(),
-        subscription: subscription.clone(),
-        units: units(share.sum),
-        before_changes: share
-            .before_changes
-            .iter()
-            .filter(|(_, sum)| *sum > share.sum)
-            .map(|(change, sum)| (*change, units(*sum)))
-            .collect(),
-        life,
-        balance,
-        usable,
-        is_shared: allowance.shared,
-    }
 }

@@ -3,6 +3,7 @@
 use super::plan_terms::expand;
 use crate::account::tree::Hierarchy;
 use crate::base::problem::{Problem, Severity};
+use crate::base::rules::Rules;
 use crate::contract::subscription::Subscription;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::catalogue::Catalogue;
@@ -14,7 +15,8 @@ pub(crate) fn missed_fee(
     contract: &Contract,
     (catalogue, hierarchy): (&Catalogue, &Hierarchy),
 ) -> Option<Problem> {
-    let (calendar, expanded) = (&hierarchy.calendar, expand(contract, catalogue, hierarchy, coupon.effective));
+    let (calendar, expanded) =
+        (&hierarchy.calendar, expand(contract, catalogue, hierarchy, (coupon.effective, Rules::NEWEST)));
     let cycle = calendar.period(coupon.effective);
     let paid_period = |subscription: &Subscription| {
         let (scheduled, span) = (subscription.fee(catalogue, calendar)?, subscription.span.written(calendar));

@@ -3,6 +3,7 @@
 mod advance_terms;
 pub(super) mod fees;
 pub mod grants;
+mod lineage;
 pub(crate) mod missed_fees;
 mod plan_discounts;
 mod plan_fees;

@@ -5,8 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
 use crate::base::id::{ClauseId, PriceId};
+use crate::base::money::Money;
 use crate::base::problem::{DocumentPath, Problems};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::rules::Rules;
+use crate::base::time::{CycleId, Period, Timestamp};
+use crate::billing::portion::{Portion, final_size};
 use crate::contract::credit::FixedDiscount;
 use crate::contract::document_scope::{Per, PercentBase, ScopeDocument};
 use crate::contract::percent::Percent;
@@ -28,25 +31,39 @@ const STAGES: [Stage; 3] = [Stage::AttributePercent, Stage::ServicePercent, Stag
 pub(in crate::billing) struct Discounts<'c> {
     calendar: &'c Calendar,
     cycle: CycleId,
+    rules: Rules,
     /// The first paid day on each plan. Who leaves it and comes back has its months only once.
     joined: BTreeMap<&'c PriceId, Timestamp>,
-    /// By the place in the plan and the id. Each version has its percentage, but an amount is granted once a cycle.
-    all: BTreeMap<(usize, &'c ClauseId, Option<Timestamp>), Reach<'c>>,
+    all: BTreeMap<DiscountKey<'c>, Reach<'c>>,
 }
 
-/// A discount as its latest version has it, and what it is taken off.
+/// Discounts with the same key are one clause.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum DiscountKey<'c> {
+    /// The position in the plan and the id. Each version has its percentage, but an amount is granted once a cycle.
+    OfPlan(usize, &'c ClauseId, Option<Timestamp>),
+    /// All plans share an amount without an end. It has a base, and a position among the plan's others of that base.
+    Monthly(u8, usize),
+}
+
+/// A discount, and the charges that it is taken off.
 struct Reach<'c> {
+    /// The first id, which a purchase bill may already show.
+    id: &'c ClauseId,
+    /// As its latest version has it.
     discount: &'c Discount,
-    plan: &'c Plan,
+    plans: Vec<&'c Plan>,
+    /// Of an amount that plans share.
+    portions: Vec<Portion>,
     days: Vec<Span>,
     /// Of a percentage, by subscription.
     fees: BTreeMap<ClauseId, Vec<Span>>,
 }
 
 impl<'c> Discounts<'c> {
-    pub fn new(phases: &[Phase<'c>], calendar: &'c Calendar, cycle: CycleId) -> Discounts<'c> {
+    pub fn new(phases: &[Phase<'c>], calendar: &'c Calendar, (cycle, rules): (CycleId, Rules)) -> Discounts<'c> {
         let joined = phases.iter().rev().map(|phase| (&phase.plan.name, phase.joined)).collect();
-        Discounts { calendar, cycle, joined, all: BTreeMap::new() }
+        Discounts { calendar, cycle, rules, joined, all: BTreeMap::new() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -78,13 +95,23 @@ impl<'c> Discounts<'c> {
     /// The days of the cycle on which usage, and for an amount fees too, are discounted.
     pub fn add_days(&mut self, phases: &[Phase<'c>]) {
         let cycle = self.calendar.period(self.cycle);
+        // A subscription has its whole amount in its first and last cycle too, so only its own days are weighted.
+        let times = phases.iter().filter_map(|phase| phase.span.part_of(&cycle));
+        let period = Period { until: Timestamp(cycle.from.0 + times.map(|time| time.length()).sum::<i64>()), ..cycle };
         for phase in phases {
             for (place, discount) in phase.plan.discounts.iter().enumerate() {
                 let span = phase.span.and(&self.lasts(discount, phase)).filter(|span| span.is_active(&cycle));
                 let Some(span) = span.filter(|_| discount.of != DiscountBase::Fees || !is_share(discount)) else {
                     continue;
                 };
-                let days = &mut self.reach(place, phase).days;
+                let amount = self.monthly_amount(discount).zip(span.part_of(&cycle));
+                let Reach { days, portions, .. } = self.reach(place, phase);
+                portions.extend(amount.map(|(amount, time)| Portion {
+                    size: amount.0,
+                    time,
+                    period,
+                    is_prorated: true,
+                }));
                 match days.last_mut().filter(|last| last.to == Some(span.from)) {
                     Some(last) => last.to = span.to,
                     None => days.push(span),
@@ -102,11 +129,25 @@ impl<'c> Discounts<'c> {
         Span { from: joined, to: Some(end) }
     }
 
+    /// The amount of a discount that runs on from plan to plan.
+    fn monthly_amount(&self, discount: &Discount) -> Option<Money> {
+        let DiscountSize::Amount(amount) = discount.size else { return None };
+        (self.rules.shares_progress && discount.months.is_none()).then_some(amount)
+    }
+
     fn reach(&mut self, place: usize, phase: &Phase<'c>) -> &mut Reach<'c> {
         let (plan, discount) = (phase.plan, &phase.plan.discounts[place]);
-        let new = Reach { discount, plan, days: Vec::new(), fees: BTreeMap::new() };
-        let known = self.all.entry((place, &discount.id, is_share(discount).then_some(plan.effective))).or_insert(new);
+        let is_alike = |other: &&Discount| other.of == discount.of && self.monthly_amount(other).is_some();
+        let key = match self.monthly_amount(discount) {
+            Some(_) => DiscountKey::Monthly(discount.of as u8, plan.discounts[..place].iter().filter(is_alike).count()),
+            None => DiscountKey::OfPlan(place, &discount.id, is_share(discount).then_some(plan.effective)),
+        };
+        let (id, plans, portions, days, fees) = (&discount.id, Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
+        let known = self.all.entry(key).or_insert(Reach { id, discount, plans, portions, days, fees });
         known.discount = discount;
+        if known.plans.is_empty() || self.rules.shares_progress {
+            known.plans.push(plan);
+        }
         known
     }
 
@@ -133,30 +174,32 @@ impl<'c> Discounts<'c> {
 
 impl Reach<'_> {
     fn clause(self, mut held: ScopeDocument, fees: &BTreeSet<String>, stage: Stage, cycle: CycleId) -> Clause {
-        let Reach { discount, plan, days, fees: plan_fees } = self;
+        let Reach { id, discount, plans, portions, days, fees: plan_fees } = self;
         let scope = |document: ScopeDocument| Scope::compile(&document, &DocumentPath::top(), &mut Problems::default());
 
         // Fees that come from elsewhere are never discounted, and a percentage reaches its own by their days.
         let takes_fees = discount.of != DiscountBase::Usage && !is_share(discount);
-        let is_own = |fee: &String| takes_fees && plan.fees.iter().any(|own| own.sku.as_str() == *fee);
+        let is_own =
+            |fee: &String| takes_fees && plans.iter().flat_map(|plan| &plan.fees).any(|own| own.sku.as_str() == *fee);
         let (own, others): (Vec<String>, Vec<String>) = fees.iter().cloned().partition(is_own);
         let exclude = (!others.is_empty()).then(|| ScopeDocument { sku: PatternTexts(others), ..Default::default() });
         if discount.of == DiscountBase::Fees || days.is_empty() {
-            held.sku = PatternTexts(if own.is_empty() { vec![discount.id.to_string()] } else { own });
+            held.sku = PatternTexts(if own.is_empty() { vec![id.to_string()] } else { own });
         }
 
-        held.service = PatternTexts(plan.services.iter().map(|own| own.to_string()).collect());
+        held.service = PatternTexts(plans[0].services.iter().map(|own| own.to_string()).collect());
         let mechanism = match discount.size {
             DiscountSize::Share(share) => {
                 Mechanism::Percent(Box::new(Percent { stage, share, base: PercentBase::Remaining, trigger: None }))
             }
             DiscountSize::Amount(amount) => {
+                let amount = if portions.is_empty() { amount } else { Money(final_size(portions)) };
                 Mechanism::FixedDiscount(FixedDiscount { stage, amount, lasting: false, per: Per::Customer })
             }
         };
         Clause {
-            id: discount.id.clone(),
-            text: discount.id.as_str().into(),
+            id: id.clone(),
+            text: id.as_str().into(),
             effective: cycle,
             until: None,
             days,

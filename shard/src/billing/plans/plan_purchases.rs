@@ -24,7 +24,8 @@ pub(in crate::billing) fn purchases_with(
     subtract: &dyn Fn(Vec<BillBody>) -> Result<Vec<BillBody>, FoldError>,
 ) -> Option<Result<Vec<BillBody>, FoldError>> {
     let contract = input.contract.filter(|own| own.is_in_force(input.cycle))?;
-    let expanded = || expand(contract, input.catalogue, input.hierarchy, input.cycle).map(|(whole, _)| whole);
+    let expanded =
+        || expand(contract, input.catalogue, input.hierarchy, (input.cycle, input.rules)).map(|(whole, _)| whole);
     let whole = match input.rules.bills_catalogue_fees_at_once {
         false => contract.plans().any(|(own, _)| own.at_once).then(expanded)??,
         true => contract

@@ -6,11 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::grants::{Grant, grants};
+use super::lineage::Lineages;
 use super::plan_discounts::Discounts;
 use super::plan_fees::{fees, lowers_fees};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, GroupName};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Period, Timestamp};
+use crate::billing::v3;
 use crate::contract::document::Settle;
 use crate::contract::scope::Subject;
 use crate::contract::subscription::{SubscribedItem, Subscription};
@@ -31,6 +34,8 @@ pub struct PlanTerms {
     pub shared: Vec<usize>,
     /// The prices of free trial usage, which draws on no grant.
     pub free_prices: Vec<PriceIndex>,
+    /// A plan's price starts or ends within the cycle.
+    pub(in crate::billing) changes_prices: bool,
 }
 
 /// One subscription.
@@ -57,7 +62,7 @@ pub fn expand(
     contract: &Contract,
     catalogue: &Catalogue,
     hierarchy: &Hierarchy,
-    cycle: CycleId,
+    (cycle, rules): (CycleId, Rules),
 ) -> Option<(Contract, PlanTerms)> {
     contract.plans().next()?;
     let (calendar, mut expanded, mut terms) = (&hierarchy.calendar, contract.clone(), PlanTerms::default());
@@ -70,7 +75,7 @@ pub fn expand(
         let mut phases = timeline(plan, &own.span, catalogue, calendar);
         // A change after the customer's end never happens, so it must not reprice the days before it.
         phases.retain(|phase| hierarchy.end_in(cycle).is_none_or(|end| phase.span.from < end));
-        let (mut fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, cycle));
+        let (mut fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, (cycle, rules)));
         own_discounts.add_fees(&phases, &mut fees);
         expanded.subscriptions.extend(fees);
 
@@ -86,9 +91,12 @@ pub fn expand(
         expanded.subscriptions.extend(plans.iter().flat_map(|(time, plan)| minima(own, plan, time, catalogue)));
         discounts.extend((!own_discounts.is_empty()).then_some((own, own_discounts)));
         let first = terms.grants.len();
-        terms.grants.extend(grants(&own.id, &phases, &period, &|change, of| {
-            lowers_fees(own, (&all_phases, &active), change, of)
-        }));
+        let lowers_fees = |change, of: &Period| lowers_fees(own, (&all_phases, &active), change, of);
+        terms.grants.extend(match rules.shares_progress {
+            true => grants(&own.id, (&phases, &Lineages::new(&all_phases)), &period, &lowers_fees),
+            false => v3::grants::grants(&own.id, &phases, &period, &lowers_fees),
+        });
+        terms.changes_prices |= plans.iter().any(|(time, plan)| *time != period && !plan.skus.is_empty());
         terms.coverages.entry(account.id.clone()).or_default().push(Coverage {
             group: own.who.group().cloned(),
             plans: plans.into_iter().map(|(time, plan)| (time, plan.skus.clone())).collect(),
@@ -138,6 +146,20 @@ impl PlanTerms {
         plans.find_map(|(_, skus)| skus.get(&sku).copied()).unwrap_or(sku)
     }
 
+    /// The forms of a SKU that price a user's usage in a cycle, one after the other.
+    pub(in crate::billing) fn forms(&self, user: User<'_>, sku: SkuIndex, cycle: &Period) -> Vec<(Period, SkuIndex)> {
+        let plans = self.coverages(user).flat_map(|coverage| &coverage.plans);
+        let bounds = plans.flat_map(|(time, _)| [time.from, time.until]).filter(|at| *at < cycle.until);
+        let starts = BTreeSet::from_iter(bounds.chain([cycle.from]));
+        let mut forms =
+            Vec::from_iter(starts.into_iter().map(|from| (Period { from, ..*cycle }, self.sku_at(user, sku, from))));
+        forms.dedup_by(|next, last| {
+            last.0.until = if last.1 == next.1 { next.0.until } else { next.0.from };
+            last.1 == next.1
+        });
+        forms
+    }
+
     /// The time that stands for usage which cannot be divided: somebody's last moment with a plan, or the cycle's.
     pub fn last_moment(&self, user: User<'_>, cycle: &Period) -> Timestamp {
         if self.coverages.is_empty() {
@@ -172,7 +194,7 @@ impl PlanTerms {
         let bounds = plans.map(|(time, _)| *time).chain(grants).flat_map(|time| [time.from, time.until]);
         let bounds = bounds.chain(days.flat_map(|span| [span.from, span.end()]));
         let kept = self.grants_of(user).map(|at| &self.grants[at]).filter(|grant| grant.times_of(sku).next().is_some());
-        let bounds = bounds.chain(kept.flat_map(|grant| &grant.before_changes).map(|(change, _)| *change));
+        let bounds = bounds.chain(kept.flat_map(|grant| &grant.parts).map(|part| part.until));
         Vec::from_iter(bounds.filter(|at| cycle.from < *at && *at < cycle.until).collect::<BTreeSet<_>>())
     }
 }

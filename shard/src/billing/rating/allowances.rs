@@ -37,11 +37,12 @@ impl UsageStage<'_> {
     /// Earlier days come first, and series of the same days share what is left by their quantities.
     fn use_grant(&mut self, at: usize, mut members: Members, spent: &mut i128) -> Result<(), FoldError> {
         let (grant, used) = (&self.context.plans.grants[at], self.used);
-        let turn = |index: &usize| (used[*index].time.from, grant.units_until(used[*index].time.until));
+        let turn = |index: &usize| (used[*index].time.from, grant.until(used[*index].time.until));
         members.sort_by_key(turn);
         for some in members.chunk_by(|one, other| turn(one) == turn(other)) {
-            let (first, source) = (self.charges.len(), Source::FreePool { pool: grant.name.clone() });
-            let left = Quantity(turn(&some[0]).1.0.saturating_sub(*spent).max(0));
+            let (_, (name, units)) = turn(&some[0]);
+            let (first, source) = (self.charges.len(), Source::FreePool { pool: name.clone() });
+            let left = Quantity(units.0.saturating_sub(*spent).max(0));
             self.give_free(left, Attribution::Prorata, source, None, &Members::from_slice(some), None)?;
             for charge in &self.charges[first..] {
                 let taken = charge.quantity.unwrap_or_default();

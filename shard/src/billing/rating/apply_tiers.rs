@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use super::attribute::{in_steps, prorata, prorata_parts};
 use super::measure::{MeasuredSeries, Window};
 use super::precision::decimals_of_tier;
+use super::progress::Progress;
 use super::usage_stage::{ChargePart, ChargeReason, Members, PoolKeys, UsageStage, sum};
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
@@ -23,13 +24,13 @@ use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::pricing::rate::{Ladder, Slice};
 
 impl<'a> UsageStage<'a> {
-    /// Charges one pool of a price.
+    /// Charges one pool of a price. Returns its index among the shared pools.
     pub(in crate::billing) fn apply_tiers(
         &mut self,
         index: PriceIndex,
         keys: &[&str],
         members: &Members,
-    ) -> Result<(), FoldError> {
+    ) -> Result<Option<u32>, FoldError> {
         let price = self.catalogue.price(index);
         let reached = self.reached(index, members)?;
         let pool = self.shared(&price.id, &price.split_by, keys, members)?;
@@ -59,7 +60,7 @@ impl<'a> UsageStage<'a> {
         if self.catalogue.rounding.at == RoundingAt::Line {
             self.round_charge(first, &price.id)?;
         }
-        Ok(())
+        Ok(pool)
     }
 
     /// Turns the charges from `first` on, and the slices of their pool, into what the customer is paid.
@@ -119,9 +120,10 @@ impl<'a> UsageStage<'a> {
             return self.apply_tiers_by_part(price, ladders, pool, members);
         }
         let ladder = changed.as_ref().map_or(&price.ladder, |ladders| ladders[0].1);
+        let (start, Progress { before, after, .. }) = (self.charges.len(), self.progress);
         if !price.free_units.is_zero() {
             let free = Source::FreeUnits { price: price.id.clone() };
-            self.give_free(price.free_units, price.attribution, free, pool, members, window)?;
+            self.give_free(self.free_units(price), price.attribution, free, pool, members, window)?;
         }
         let first = self.charges.len();
         let weights = self.amounts(members, window);
@@ -132,6 +134,11 @@ impl<'a> UsageStage<'a> {
             None if price.prorates && total != 0 => {
                 self.time_weighted_slices(price, members).map(|all| slices.extend(all))
             }
+            None if total != 0 && !(before.is_zero() && after.is_zero()) => {
+                let end = before.checked_add(Quantity(total));
+                end.and_then(|end| ladder.charge_part(before, end, end.checked_add(after)?))
+                    .map(|all| slices.extend(all))
+            }
             None => ladder.for_each_slice(Quantity(total), |slice| {
                 slices.push(slice);
                 Some(())
@@ -141,7 +148,13 @@ impl<'a> UsageStage<'a> {
         for slice in &slices {
             self.divide((price, ladder), slice, pool, members, &weights, window);
         }
+        let first = if self.order_by_days(price, start, members) { start } else { first };
         self.add_rest((price, ladder), pool, first, members, &weights, window)
+    }
+
+    /// The free units of a price that earlier parts of the cycle have left.
+    pub(super) fn free_units(&self, price: &Price) -> Quantity {
+        Quantity((price.free_units.0 - self.progress.free_used.0).max(0))
     }
 
     /// Adds a flat part at zero, a part per record and limits to the ladder's charges. `weights` is the usage of each
@@ -163,7 +176,8 @@ impl<'a> UsageStage<'a> {
         let total = sum(weights).ok_or_else(overflow)?;
         let is_subscribed = self.is_subscribed(members);
         let is_used = brought.iter().any(|amount| *amount != 0);
-        if price.flat_when_zero && total == 0 {
+        let Progress { before, after, has_later_flat_fee, .. } = self.progress;
+        if price.flat_when_zero && total == 0 && before.is_zero() && after.is_zero() && !has_later_flat_fee {
             let slice = ladder.charge_zero().ok_or_else(overflow)?;
             let records = members.iter().map(|index| self.measure.records(&self.used[*index].measured, window));
             let is_due = is_subscribed || records.fold(0, u64::saturating_add) > 0;
@@ -202,11 +216,29 @@ impl<'a> UsageStage<'a> {
             return Ok(());
         }
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
-        let is_subscribed = self.is_subscribed(members);
+        let charge = self.charge_of(first).ok_or_else(overflow)?;
+        self.true_up(price, pool, (least, charge), members, (brought, weights));
+        let used = self.progress.shared_maximum.map_or(0, |maximum| maximum.used.0);
+        if let Some((most, left)) = most.map(|most| (most, Money((most.0 - used).max(0))))
+            && charge > left
+        {
+            self.hold_at(price, most, (left, charge), pool, first);
+        }
+        Ok(())
+    }
+
+    /// The lines of a minimum `least` that a `charge` falls short of.
+    pub(super) fn true_up(
+        &mut self,
+        price: &Price,
+        pool: Option<u32>,
+        (least, charge): (Money, Money),
+        members: &Members,
+        (brought, weights): (&[i128], &[i128]),
+    ) {
         let is_used = brought.iter().any(|amount| *amount != 0);
-        let charge = self.charge_of(first).ok_or_else(overflow)?.0;
-        if charge < least.0 && (is_used || is_subscribed) {
-            let missing = least.0 - charge;
+        if charge < least && (is_used || self.is_subscribed(members)) {
+            let missing = least.0 - charge.0;
             let weights = if weights.iter().any(|weight| *weight != 0) { weights } else { brought };
             let part = PricePart::Minimum { least };
             if is_used {
@@ -216,10 +248,11 @@ impl<'a> UsageStage<'a> {
                 self.add_part(price, part, None, std::iter::once((self.home, missing)), pool);
             }
         }
-        if let Some(most) = most.filter(|most| charge > most.0) {
-            self.hold_at(price, most, (most, Money(charge)), pool, first);
-        }
-        Ok(())
+    }
+
+    /// A minimum needs usage or a subscription.
+    pub(super) fn owes_minimum(&self, members: &Members) -> bool {
+        self.is_subscribed(members) || self.brought(members, None).iter().any(|amount| *amount != 0)
     }
 
     /// What the charges from `first` on come to. `None` on overflow.
@@ -340,7 +373,7 @@ impl<'a> UsageStage<'a> {
     }
 
     /// Whom the charge of a pool without usage belongs to: the first subscriber, else the payer.
-    fn home_of(&self, members: &Members) -> usize {
+    pub(super) fn home_of(&self, members: &Members) -> usize {
         let subscriber = members.iter().find(|index| self.used[**index].reason == ChargeReason::Subscribed);
         subscriber.copied().unwrap_or_else(|| self.used[members[0]].home)
     }
@@ -389,7 +422,7 @@ impl<'a> UsageStage<'a> {
 
     /// Rounds a whole charge to what can be paid, then what each series pays of it, then the lines of that: so a part
     /// that a maximum takes back never takes more than its series pays.
-    fn round_charge(&mut self, first: usize, price: &PriceId) -> Result<(), FoldError> {
+    pub(super) fn round_charge(&mut self, first: usize, price: &PriceId) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {price}") };
         let rule = self.catalogue.rounding;
         let tiers = self.charges[first..].iter().filter(|charge| matches!(charge.source, Source::Price { .. }));

@@ -23,6 +23,9 @@ type CountedLots = BTreeMap<usize, Vec<(u32, i128)>>;
 /// Series are converted together if they have the same rule, scale, aggregation and bucket.
 type Conversion = (Convert, u32, Aggregation, Option<Bucket>);
 
+/// A price, with the decimals and the mode to which its pool is rounded here.
+type RoundedPrice<'p> = (&'p Price, Option<(i32, Rounding)>);
+
 impl UsageStage<'_> {
     /// Each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
     /// `None` where the price's pools do not begin anew within the cycle.
@@ -85,9 +88,9 @@ impl UsageStage<'_> {
     }
 
     /// Fills in what is left of the members, and their lots where their price begins anew within the cycle.
-    pub(in crate::billing) fn convert(&mut self, price: &Price, members: &Members) -> Result<(), FoldError> {
+    pub(super) fn convert(&mut self, (price, rounding): RoundedPrice<'_>, members: &Members) -> Result<(), FoldError> {
         let Some(windows) = self.windows(price, members) else {
-            let parts = self.convert_within(price, members, None)?;
+            let parts = self.convert_within((price, rounding), members, None)?;
             members.iter().zip(&parts).for_each(|(index, part)| self.left[*index] += part);
             return Ok(());
         };
@@ -96,7 +99,7 @@ impl UsageStage<'_> {
         let lots = |index: &usize| (*index, self.measure.lots(&self.used[*index].measured));
         let counted: CountedLots = members.iter().map(lots).collect();
         for (window, here) in windows {
-            let parts = self.convert_within(price, &here, Some((&window, &counted)))?;
+            let parts = self.convert_within((price, rounding), &here, Some((&window, &counted)))?;
             for (index, part) in here.iter().zip(parts) {
                 self.left[*index] += part;
                 let lots = self.lots_within(*index, part, &window, &counted[index]);
@@ -124,7 +127,7 @@ impl UsageStage<'_> {
     /// divided apart, and peaks and percentiles of other buckets: an hour's quantity is not added to a day's.
     fn convert_within(
         &self,
-        price: &Price,
+        (price, rounding): RoundedPrice<'_>,
         members: &Members,
         part: Option<(&Window, &CountedLots)>,
     ) -> Result<Parts, FoldError> {
@@ -180,7 +183,7 @@ impl UsageStage<'_> {
         }
 
         // The price rounds the total, and the members share the result pro rata.
-        if let Some((decimals, mode)) = price.round_units {
+        if let Some((decimals, mode)) = rounding {
             let total = units.iter().try_fold(0i128, |sum, part| sum.checked_add(*part)).ok_or_else(overflow)?;
             if total != 0 {
                 let rounded = Money(total).round(decimals, mode).ok_or_else(overflow)?;

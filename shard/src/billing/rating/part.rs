@@ -21,7 +21,7 @@ impl UsageStage<'_> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
         let ends = ladders.iter().skip(1).map(|(hour, _)| *hour).chain(std::iter::once(u32::MAX));
         let windows: Vec<Window> = ladders.iter().zip(ends).map(|((begin, _), end)| *begin..end).collect();
-        let (first, mut free) = (self.charges.len(), price.free_units);
+        let (start, mut free) = (self.charges.len(), self.free_units(price));
         for window in &windows {
             let before = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
             let source = Source::FreeUnits { price: price.id.clone() };
@@ -29,11 +29,12 @@ impl UsageStage<'_> {
             let after = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
             free = Quantity(free.0 - (before - after));
         }
-        self.merge(first, None, &price.id)?;
+        self.merge(start, None, &price.id)?;
         let first = self.charges.len();
         let weights = self.amounts(members, None);
-        let whole = Quantity(sum(&weights).ok_or_else(overflow)?);
-        let mut begin = Quantity::ZERO;
+        let mut begin = self.progress.before;
+        let whole = sum(&weights).and_then(|units| sum(&[begin.0, units, self.progress.after.0]));
+        let whole = Quantity(whole.ok_or_else(overflow)?);
         for ((_, ladder), window) in ladders.iter().zip(&windows) {
             let own = self.amounts(members, Some(window));
             let part = Quantity(sum(&own).ok_or_else(overflow)?);
@@ -46,6 +47,7 @@ impl UsageStage<'_> {
             }
             begin = end;
         }
+        let first = if self.order_by_days(price, start, members) { start } else { first };
         self.add_rest((price, ladders[0].1), pool, first, members, &weights, None)
     }
 }

@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 use super::attribute::{Parts, prorata, prorata_parts, take_in_sequence};
 pub use super::charge_part::ChargePart;
 use super::measure::{Measure, MeasuredSeries, Window, within};
+use super::progress::Progress;
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
 use crate::base::money::{Money, Quantity, Rate};
@@ -197,6 +198,7 @@ pub(in crate::billing) fn charge_in<'a>(
         selectors,
         measure: Measure { catalogue, cycle, counters },
         home: 0,
+        progress: Progress::default(),
         reaching: None,
         left: memory.left.take(used.len()),
         lots: BTreeMap::new(),
@@ -232,7 +234,7 @@ pub(in crate::billing) type PoolKeys<'a> = SmallVec<[&'a str; 2]>;
 type Group<'a, I> = (I, PoolKeys<'a>, Members);
 
 /// The pools of all prices. Usage below zero has pools of its own.
-type Ladders<'a> = Vec<Group<'a, (PriceIndex, bool)>>;
+pub(super) type Ladders<'a> = Vec<Group<'a, (PriceIndex, bool)>>;
 
 pub(in crate::billing) struct UsageStage<'a> {
     pub(in crate::billing) catalogue: &'a Catalogue,
@@ -244,6 +246,8 @@ pub(in crate::billing) struct UsageStage<'a> {
     pub(in crate::billing) measure: Measure<'a>,
     /// Of the pool that climbs: whom a charge without usage belongs to.
     pub(in crate::billing) home: usize,
+    /// Of the pool that climbs.
+    pub(super) progress: Progress,
     /// The tiers that the owners of the latest price that asked reach.
     pub(super) reaching: Option<(PriceIndex, ReachedTiers<'a>)>,
     /// What of each series no free units have taken.
@@ -271,9 +275,18 @@ impl<'a> UsageStage<'a> {
         let mut ladders = self.group(room, price_of, |(price, _)| &catalogue.price(price).split_by);
         for ((price, _), _, members) in &mut ladders {
             self.drop_too_many(catalogue.price(*price), members);
-            self.convert(catalogue.price(*price), members)?;
         }
         ladders.retain(|(_, _, members)| !members.is_empty());
+        let split = self.split_pools(&ladders);
+        let is_split = |position: usize| split.binary_search_by_key(&position, |pool| pool.position).is_ok();
+        let parts = self.pool_parts(&split, &ladders);
+        for (position, ((price, _), _, members)) in ladders.iter().enumerate() {
+            let price = catalogue.price(*price);
+            self.convert((price, price.round_units.filter(|_| !is_split(position))), members)?;
+        }
+        if !parts.is_empty() {
+            self.round_parts(&parts)?;
+        }
         self.quantities.extend_from_slice(&self.left);
         if !self.lots.is_empty() {
             self.bought = self.lots.clone();
@@ -283,8 +296,14 @@ impl<'a> UsageStage<'a> {
             self.free_pools()?;
         }
         self.allowances()?;
-        for ((price, _), keys, members) in &ladders {
+
+        let brought = (!parts.is_empty()).then(|| self.left.clone());
+        for (_, ((price, _), keys, members)) in ladders.iter().enumerate().filter(|(position, _)| !is_split(*position))
+        {
             self.apply_tiers(*price, keys, members)?;
+        }
+        if let Some(brought) = brought {
+            self.charge_parts(&parts, &ladders, &brought)?;
         }
         Ok(ladders)
     }
@@ -328,7 +347,7 @@ impl<'a> UsageStage<'a> {
 
     /// The values of a pool's keys for one series. A group lies within a payer, so its payer comes along.
     #[inline(always)]
-    fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut PoolKeys<'a>) {
+    pub(super) fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut PoolKeys<'a>) {
         for key in &split_by.0 {
             match key {
                 SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account => {
@@ -414,6 +433,9 @@ impl<'a> UsageStage<'a> {
     pub(in crate::billing) fn limits(&self, price: &Price, members: &Members) -> (Money, Option<Money>) {
         if price.minimum.is_zero() && price.maximum.is_none() {
             return (Money::ZERO, None);
+        }
+        if let Some(maximum) = self.progress.shared_maximum {
+            return (Money::ZERO, maximum.size);
         }
         let spans: Vec<Span> =
             members.iter().filter_map(|index| self.context.spans.get(index)).flatten().copied().collect();

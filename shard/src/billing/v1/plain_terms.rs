@@ -9,6 +9,7 @@ use crate::account::document::{Close, Grace};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
+use crate::base::rules::{FIRST_MACHINE, Rules};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::body::bill::{Source, Tier};
@@ -298,8 +299,8 @@ impl DayTerms {
         contract.subscriptions.iter_mut().for_each(|own| own.span.from = since);
         let root = contract.root.clone();
         let hierarchy = Hierarchy::single(&root, &catalogue.name, cycle, Close::default(), Grace::default());
-        let (contract, plans) =
-            expand(&contract, &catalogue, &hierarchy, cycle).unwrap_or((contract, PlanTerms::default()));
+        let (contract, plans) = expand(&contract, &catalogue, &hierarchy, (cycle, Rules::of(FIRST_MACHINE)))
+            .unwrap_or((contract, PlanTerms::default()));
 
         let clauses = stages.iter().flat_map(|stage| contract.clauses_of(*stage, cycle));
         let fees = fee_lines(prices, &contract, &hierarchy)?;

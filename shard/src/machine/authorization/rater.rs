@@ -165,9 +165,10 @@ impl<'a> Rater<'a> {
             else {
                 continue;
             };
-            let (id, subscription) = (grant.name.as_str(), plans[&grant.subscription].name());
+            let name = if is_running { grant.until(Timestamp(now.0 + 1)).0 } else { &grant.name };
+            let (id, subscription) = (name.as_str(), plans[&grant.subscription].name());
             let empty = Remainder { id, subscription, granted: Quantity::ZERO, left: Quantity::ZERO };
-            let (sum, _) = sums.entry((&grant.subscription, &grant.name)).or_insert((empty, *unit));
+            let (sum, _) = sums.entry((&grant.subscription, name)).or_insert((empty, *unit));
             (sum.granted.0, sum.left.0) =
                 (sum.granted.0.saturating_add(grant.units.0), sum.left.0.saturating_add(left.0));
         }

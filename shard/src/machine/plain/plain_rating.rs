@@ -37,8 +37,8 @@ use crate::pricing::catalogue::Catalogue;
 /// Prepared terms that are kept, about 3 kB each: ten years of start days on three contracts.
 const PREPARED_MAX: usize = 11_000;
 
-/// The catalogue version, the cycle, the profile, and the start as far as the contract depends on it.
-type TermsKey = (Hash, CycleId, Hash, CycleId, u8);
+/// The catalogue version, the cycle, its machine version, the profile, and the start as far as the contract uses it.
+type TermsKey = (Hash, CycleId, u32, Hash, CycleId, u8);
 
 /// Its tables are only looked up, and no bill depends on what they hold.
 #[derive(Default)]
@@ -118,12 +118,15 @@ impl Rater {
                 }
             },
         };
-        let mut unshared = None;
-        let terms = match self.shared.of(plain, catalogue)? {
+        let (mut unshared, rules) = (None, Rules::of(cut.machine));
+        let terms = match self.shared.of(plain, catalogue, rules)? {
             Some(terms) => terms,
-            None => {
-                unshared.insert(PreparedTerms::new(plain.hierarchy(), compile(plain, catalogue)?, catalogue, cycle))
-            }
+            None => unshared.insert(PreparedTerms::new(
+                plain.hierarchy(),
+                compile(plain, catalogue)?,
+                catalogue,
+                (cycle, rules),
+            )),
         };
 
         let mut borrowed = self.memory.input.take(counters.len());
@@ -131,7 +134,7 @@ impl Rater {
         let input = FoldInput {
             hierarchy: &terms.hierarchy,
             cycle,
-            rules: Rules::of(cut.machine),
+            rules,
             catalogue,
             contract: terms.contract.as_ref(),
             counters: borrowed,
@@ -163,17 +166,22 @@ impl Rater {
 
 impl TermsCache {
     /// The prepared terms, assigned to the customer.
-    fn of(&mut self, plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<&PreparedTerms>, Refusal> {
+    fn of(
+        &mut self,
+        plain: &PlainRoot,
+        catalogue: &Catalogue,
+        rules: Rules,
+    ) -> Result<Option<&PreparedTerms>, Refusal> {
         let (standard, since) = (plain.profile.contract.as_ref(), plain.since());
         let day = if standard.is_some_and(|own| own.has_start_day()) { plain.day } else { 1 };
-        let key = (catalogue.hash, plain.until, plain.profile.hash, plain.first, day);
+        let key = (catalogue.hash, plain.until, rules.machine, plain.profile.hash, plain.first, day);
         if self.terms.len() >= PREPARED_MAX {
             self.terms.clear();
             self.taxes.clear();
         }
         let terms = match self.terms.entry(key) {
             hashbrown::hash_map::Entry::Occupied(known) => known.into_mut(),
-            hashbrown::hash_map::Entry::Vacant(new) => new.insert(prepare(plain, catalogue, &mut self.taxes)?),
+            hashbrown::hash_map::Entry::Vacant(new) => new.insert(prepare(plain, (catalogue, rules), &mut self.taxes)?),
         };
         let Some(terms) = terms else { return Ok(None) };
         terms.assign_tax(plain);
@@ -214,7 +222,7 @@ fn shared_tax(contract: &mut Contract) -> Option<&mut Tax> {
 /// Prepares the terms under the placeholder, which no clause can name by chance.
 fn prepare(
     plain: &PlainRoot,
-    catalogue: &Catalogue,
+    (catalogue, rules): (&Catalogue, Rules),
     taxes: &mut TaxCache,
 ) -> Result<Option<Box<StandardTerms>>, Refusal> {
     let named = |name: &str| PlainRoot { name: AccountId::new(name).expect("it is a name"), ..plain.clone() };
@@ -242,7 +250,7 @@ fn prepare(
         let address = row.contract_address(plain.until, row.contracts.first(), catalogue)?;
         tax = address.map(|address| TaxSwap::new(rates.clone(), address));
     }
-    let prepared = PreparedTerms::new(anybody.hierarchy(), contract, catalogue, plain.until);
+    let prepared = PreparedTerms::new(anybody.hierarchy(), contract, catalogue, (plain.until, rules));
     Ok(Some(Box::new(StandardTerms { prepared, has_tax_rates: rates.is_some(), tax })))
 }
 

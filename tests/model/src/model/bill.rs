@@ -240,6 +240,7 @@ pub fn fold(
             settled,
             to_date,
             funding: Vec::new(),
+            triggers: BTreeMap::new(),
             year_begins: year.begins,
             credited: whose.credited,
             private_rates: BTreeMap::new(),

@@ -39,6 +39,12 @@ pub fn apply(draft: &mut Draft<'_>) {
         draft.began = (0..draft.items.len()).map(|item| draft.net(item)).collect();
         for clause in clauses {
             funders::refill(draft, clause);
+            let is_rival = |other: &Value| {
+                other["exclusive_group"].is_string() && other["exclusive_group"] == clause["exclusive_group"]
+            };
+            for other in all.iter().filter(|other| **other == clause || is_rival(other)) {
+                percent::evaluate_trigger(draft, other);
+            }
             match text(&clause["mechanism"], "") {
                 "private_rate" if clause["tiers"].is_array() => tiered_rate::apply(draft, clause),
                 "private_rate" => private_rate::apply(draft, clause),

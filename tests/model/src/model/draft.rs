@@ -98,6 +98,8 @@ pub struct Draft<'a> {
     pub exchange: &'a dyn Fn(&str) -> Option<Exchange>,
     /// What was left of each item when the stage began.
     pub began: Vec<Exact>,
+    /// Whether a trigger is met, by its clause and the payer.
+    pub triggers: BTreeMap<(String, String), bool>,
     /// Units of slices that waivers took, by the slice's place among the lines.
     pub waived: BTreeMap<usize, Exact>,
     pub member: &'a dyn Fn(&str) -> Member,
@@ -175,11 +177,17 @@ impl Draft<'_> {
             clause["exclusive_group"].is_string()
                 && other["exclusive_group"] == clause["exclusive_group"]
                 && in_force(other, self.cycle)
+                && !self.is_unmet(other, &item.member.payer)
                 && in_scope(&other["scope"], item)
                 && !list(other, "exclude").iter().any(|scope| in_scope(scope, item))
         });
         let mut rivals = rivals.map(|other| granularity(&other["scope"]));
         rivals.all(|other| other <= granularity(&clause["scope"]))
+    }
+
+    pub fn is_unmet(&self, clause: &Value, payer: &str) -> bool {
+        clause["trigger"].is_object()
+            && self.triggers.get(&(text(&clause["id"], "").to_owned(), payer.to_owned())) == Some(&false)
     }
 
     /// The paid slices of an item, by their places among all lines.

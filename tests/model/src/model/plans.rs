@@ -2,6 +2,7 @@
 //! periods, the model writes down what each single day costs and brings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use jiff::ToSpan as _;
 use jiff::civil::Date;
@@ -19,8 +20,8 @@ pub struct Subscriber<'d> {
     pub plans: &'d [Value],
     /// The day of the month on which its cycles begin.
     pub cycle_day: i8,
-    /// By plan and the first day of a period.
-    pub used: BTreeMap<(&'d str, Date), Exact>,
+    /// By the first day of a period.
+    pub used: BTreeMap<Date, Exact>,
 }
 
 /// What holds on one day.
@@ -172,7 +173,7 @@ impl<'d> Subscriber<'d> {
     /// What the usage of some days of one cycle costs at the list's `rate`, or at the plans' own.
     pub fn usage(&mut self, days: &[Day<'d>], until: Date, usage: &BTreeMap<Date, Exact>, rate: &Exact) -> Exact {
         let joined = |plan: &Value| days.iter().find(|own| own.plan["name"] == plan["name"]).map(|own| own.joined);
-        let (days, mut cost) = (as_paid_for(days, until), Exact::ZERO);
+        let (asked, days, mut cost) = (days, as_paid_for(days, until), Exact::ZERO);
         let grants = grants(&days);
         for (date, quantity) in usage {
             let Some(day) = days.iter().find(|day| day.date == *date) else {
@@ -183,8 +184,8 @@ impl<'d> Subscriber<'d> {
             let is_alive = |grant: &&Grant<'d>| has_allowance && (grant.first..grant.lapses).contains(date);
             let mut left = quantity.clone();
             for grant in grants.iter().filter(is_alive) {
-                let used = self.used.entry(grant.key).or_default();
-                let taken = (rounded(&grant.units, 12) - &*used).clamp(Exact::ZERO, left.clone());
+                let used = self.used.entry(grant.period.start).or_default();
+                let taken = (rounded(&grant.units_on(*date, asked), 12) - &*used).clamp(Exact::ZERO, left.clone());
                 (*used, left) = (&*used + &taken, left - &taken);
             }
             let own = list(day.plan, "prices").first().map_or(rate.clone(), |price| number(&price["rate"], "0"));
@@ -278,12 +279,42 @@ fn as_paid_for<'d>(days: &[Day<'d>], until: Date) -> Vec<Day<'d>> {
     all
 }
 
-/// The units of one plan for one month.
+/// The units of one month, whichever plans it has.
 struct Grant<'d> {
-    key: (&'d str, Date),
+    period: Range<Date>,
     units: Exact,
+    /// Each day that brings units, with the month's units if nothing changed after it.
+    days: Vec<(Day<'d>, Exact)>,
     first: Date,
     lapses: Date,
+}
+
+impl Grant<'_> {
+    /// A later change leaves a day its units, unless it lowers the month's fees.
+    fn units_on(&self, date: Date, asked: &[Day<'_>]) -> Exact {
+        let (mut units, mut next) = (self.units.clone(), None::<&Day<'_>>);
+        for (day, unchanged) in self.days.iter().rev().take_while(|(day, _)| day.date >= date) {
+            let is_alike = |next: &Day<'_>| {
+                (next.date, next.plan, &next.seats, next.is_trial)
+                    == (day.date + 1.day(), day.plan, &day.seats, day.is_trial)
+            };
+            if !next.replace(day).is_some_and(is_alike) {
+                let changed = units.max(self.units.clone());
+                let is_cut = *unchanged > changed && lowers_fees(asked, day.date, &self.period);
+                units = if is_cut { changed } else { unchanged.clone() };
+            }
+        }
+        units
+    }
+}
+
+/// Whether the changes after a day lower the fees that fall due in a period.
+fn lowers_fees(days: &[Day<'_>], last: Date, period: &Range<Date>) -> bool {
+    let mut unchanged = Vec::from_iter(days.iter().take_while(|day| day.date <= last).cloned());
+    let state = Day { settled: None, ..unchanged[unchanged.len() - 1].clone() };
+    unchanged.extend(dates(last + 1.day(), period.end + 1.day()).map(|date| Day { date, ..state.clone() }));
+    let due = |days: &[Day<'_>]| fees(days, period.end) - fees(days, period.start);
+    due(days) < due(&unchanged)
 }
 
 /// Each day brings its share of its month, the last before `full` all the rest. Those that lapse first come first.
@@ -292,13 +323,14 @@ fn grants<'d>(days: &[Day<'d>]) -> Vec<Grant<'d>> {
     for (day, own) in days.iter().filter_map(|day| Some((day, list(day.plan, "allowances").first()?))) {
         let carried = own["carry_over"].as_i64().unwrap_or(0) as i32;
         let [begin, end, lapses] = [0, 1, 1 + carried].map(|steps| day.boundary(day.date, 1, steps));
-        let key = (text(&day.plan["name"], ""), begin);
-        let grant = all.entry(key).or_insert(Grant { key, units: Exact::ZERO, first: day.date, lapses });
+        let new = Grant { period: begin..end, units: Exact::ZERO, days: Vec::new(), first: day.date, lapses };
+        let grant = all.entry(begin).or_insert(new);
         let units = number(&own["units"], "0") * if own["per_seat"] == true { day.seats.clone() } else { Exact::ONE };
+        let after = |count: i32| &grant.units + &units * ratio(count.into(), (end - begin).get_days().into());
         let is_paid_up = days.iter().any(|next| next.settled == Some("full") && next.date == day.date + 1.day());
-        let brings = if is_paid_up { (end - day.date).get_days() } else { 1 };
-        (grant.units, grant.lapses) =
-            (&grant.units + units * ratio(brings.into(), (end - begin).get_days().into()), grant.lapses.max(lapses));
+        let (unchanged, with_day) = (after((end - day.date).get_days()), after(1));
+        (grant.units, grant.lapses) = (if is_paid_up { unchanged.clone() } else { with_day }, grant.lapses.max(lapses));
+        grant.days.push((day.clone(), unchanged));
     }
     let mut all: Vec<Grant<'d>> = all.into_values().collect();
     all.sort_by_key(|grant| (grant.lapses, grant.first));

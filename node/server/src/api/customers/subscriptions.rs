@@ -170,8 +170,7 @@ async fn prepare(
             .then(|| format!("cycle {cycle} has ended, so this subscription change is billed when that cycle closes"));
         let usage = preview.usage_due.map(|amount| {
             format!(
-                "this change makes usage that is already counted cost more, which adds {} to the bill for {cycle}; \
-                 `keep_included: true` on an allowance keeps its usage included, unless the change lowers the fees",
+                "this change makes usage that is already counted cost more, which adds {} to the bill for {cycle}",
                 amount.in_currency(currency)
             )
         });

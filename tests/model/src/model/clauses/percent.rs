@@ -16,9 +16,9 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     if clause["mechanism"] == "commitment" && year_of(draft, clause).is_none() {
         return;
     }
-    let payers = draft.payers();
-    let reached: Vec<bool> = payers.iter().map(|payer| is_triggered(draft, &clause["trigger"], payer)).collect();
-    for (payer, _) in payers.iter().zip(reached).filter(|(_, reached)| *reached) {
+    let mut payers = draft.payers();
+    payers.retain(|payer| !draft.is_unmet(clause, payer));
+    for payer in &payers {
         percent_of_differences(draft, clause, Some(payer));
         let mut items = draft.chosen(clause, Some(payer));
         items.retain(|item| !is_marketplace(draft, clause, *item));
@@ -54,6 +54,14 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     }
 }
 
+/// Only the first evaluation counts.
+pub fn evaluate_trigger(draft: &mut Draft<'_>, clause: &Value) {
+    for payer in draft.payers().into_iter().filter(|_| clause["trigger"].is_object()) {
+        let is_met = is_triggered(draft, &clause["trigger"], &payer);
+        draft.triggers.entry((text(&clause["id"], "").to_owned(), payer)).or_insert(is_met);
+    }
+}
+
 fn is_triggered(draft: &Draft<'_>, trigger: &Value, payer: &str) -> bool {
     let everyone = text(&trigger["per"], "payer") == "customer";
     let counts = |item: &usize| {
@@ -61,8 +69,10 @@ fn is_triggered(draft: &Draft<'_>, trigger: &Value, payer: &str) -> bool {
         (everyone || item.member.payer == payer) && in_scope(&trigger["scope"], item)
     };
     let scope: Vec<usize> = (0..draft.items.len()).filter(counts).collect();
+    let lines = scope.iter().flat_map(|item| draft.lines_of(*item));
+    let prices = lines.filter(|line| !draft.is_by(line, &["credit", "prepayment"]));
     let (found, threshold) = match (&trigger["spend"], &trigger["quantity"]) {
-        (Value::String(spend), _) => (scope.iter().map(|item| draft.net(*item)).total(), exact(spend)),
+        (Value::String(spend), _) => (prices.map(|line| &line.amount).total(), exact(spend)),
         (_, Value::String(units)) => (scope.iter().map(|item| &draft.items[*item].quantity).total(), exact(units)),
         _ => return true,
     };

@@ -1,0 +1,3 @@
+//! Rating rules of machine versions 1 to 3. They are frozen: bills of those versions must verify for good.
+
+pub(super) mod grants;

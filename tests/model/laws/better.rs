@@ -1,0 +1,87 @@
+//! A term that is nowhere dearer never raises the total.
+
+use rand::seq::IteratorRandom as _;
+use reckoner_model::draw::words::one;
+use serde_json::{Value, json};
+
+use crate::deal::{Deal, cycle, scaled, some_day};
+use crate::{Total, check};
+
+/// Beyond a cliff all spend is cheaper, so a lower spend can cost more. The same holds for a balance beside a
+/// minimum, and for a usage commitment, whose true-up gets no discount.
+fn without_cliffs(mut deal: Deal) -> Deal {
+    let is_of =
+        |clause: &Value, mechanisms: [&str; 2]| mechanisms.iter().any(|mechanism| clause["mechanism"] == *mechanism);
+    let has_floor = deal.clauses.iter().any(|clause| clause["mechanism"] == "minimum");
+    deal.clauses.retain(|clause| {
+        let is_cliff = clause["trigger"].is_object()
+            || clause["model"] == "volume"
+            || clause["mechanism"] == "usage_commitment"
+            || clause["bands"].is_array() && clause["model"].is_null();
+        !(is_cliff || has_floor && is_of(clause, ["credit", "prepayment"]))
+    });
+    deal
+}
+
+#[test]
+fn a_plan_version_with_a_better_term() {
+    check(Total::NoHigher, |deal, rng| {
+        let deal = without_cliffs(deal);
+        let (list, key, factor) = *one(
+            rng,
+            &[
+                ("fees", "amount", "0.9"),
+                ("prices", "rate", "0.9"),
+                ("prices", "minimum", "0.5"),
+                ("prices", "maximum", "0.9"),
+                ("allowances", "units", "1.5"),
+                ("discounts", "percent", "1.2"),
+                ("discounts", "amount", "1.2"),
+            ],
+        );
+        // Free units move a volume price down its tiers.
+        let has_cliff = deal.plan_price().unwrap_or(&deal.prices[0])["model"] == "volume";
+        let changes = json!({ list: scaled(&deal.plans.first()?[list], &[key], factor) });
+        let twin = deal.with_version(some_day(rng), changes).filter(|_| !has_cliff || list != "allowances")?;
+        Some([deal, twin])
+    });
+}
+
+#[test]
+fn a_successor_of_a_clause_with_a_better_term() {
+    check(Total::NoHigher, |deal, rng| {
+        let deal = without_cliffs(deal);
+        let position = (0..deal.clauses.len()).choose(rng)?;
+        let (keys, factor): (&[&str], _) = match deal.clauses[position]["mechanism"].as_str()? {
+            "private_rate" | "minimum" | "maximum" | "percent_fee" | "fee" => {
+                (&["rate", "amount", "percent", "minimum"], "0.9")
+            }
+            "percent" | "volume" | "fixed_discount" | "waiver" => (&["percent", "amount"], "1.2"),
+            _ => return None,
+        };
+        let twin = deal.with_successor(position, some_day(rng), scaled(&deal.clauses[position], keys, factor));
+        Some([deal, twin])
+    });
+}
+
+#[test]
+fn a_further_credit() {
+    check(Total::NoHigher, |deal, rng| {
+        let credit =
+            json!({ "mechanism": "credit", "amount": one(rng, &["20", "200"]), "effective": cycle(some_day(rng)) });
+        let twin = deal.with_clause(credit);
+        Some([deal, twin])
+    });
+}
+
+#[test]
+fn a_higher_discount_behind_a_trigger_in_an_exclusive_group() {
+    check(Total::NoHigher, |deal, rng| {
+        let (deal, calls) = (without_cliffs(deal), json!({ "sku": "calls" }));
+        let twin = deal.with_clause(json!({
+            "mechanism": "percent", "kind": "attribute", "scope": calls, "percent": "30", "exclusive_group": "best",
+            "trigger": { "scope": calls, "spend": one(rng, &["200", "600"]) }, "effective": some_day(rng),
+        }));
+        Some([deal, twin])
+    });
+}

@@ -1,0 +1,203 @@
+//! Draws ordinary deals. Each optional field keeps its default at least half of the time.
+
+use jiff::ToSpan as _;
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+use reckoner_model::draw::words::{chance, one};
+use reckoner_model::model::series::list;
+use serde_json::{Value, json};
+
+use crate::deal::{Deal, MONTHS, START, Usage, merged};
+
+pub fn deal(rng: &mut SmallRng) -> Deal {
+    let prices = Vec::from(["calls", "jobs"].map(|sku| price(rng, sku)));
+    let mut plans = Vec::from_iter(chance(rng, 50).then(|| plan(rng)));
+    let subscription = plans.first().map(|_| {
+        let seats = json!({ "from": START + rng.random_range(20..60).days(), "seats": "5" });
+        let (from, changes) = (START + one(rng, &[0, 0, 9, 19]).days(), some(rng, seats));
+        json!({ "id": "main", "plan": "basic", "seats": one(rng, &["1", "3"]), "from": from, "changes": changes })
+    });
+    let mut clauses = clauses(rng, if plans.is_empty() { 25 } else { 8 });
+    // A change moves the fees of other plans between cycles, which alters the value of a term for a cycle.
+    let is_monthly = |plan: &Value| plan["fees"][0]["period"] == "month" && plan["anchor"].is_null();
+    for plan in plans.iter_mut().filter(|plan| !is_monthly(plan)) {
+        clauses.retain(|clause| {
+            matches!(clause["mechanism"].as_str(), Some("private_rate" | "waiver" | "usage_commitment"))
+        });
+        plan["discounts"].as_array_mut().expect("a list").retain(|discount| discount["amount"].is_null());
+    }
+    // A private rate or a waiver lowers the charges that a price's maximum has already capped, so it depends on the days
+    // that bear the cap.
+    let mut all_prices = prices.iter().chain(plans.iter().flat_map(|plan| list(plan, "prices")));
+    if all_prices.any(|price| price["maximum"].is_string()) {
+        clauses.retain(|clause| !matches!(clause["mechanism"].as_str(), Some("private_rate" | "waiver")));
+    }
+
+    let accounts = if chance(rng, 50) { &["acme"][..] } else { &["acme", "lab"] };
+    let usage = (0..rng.random_range(0..10 * MONTHS)).map(|_| Usage {
+        account: one::<&str>(rng, accounts),
+        sku: one::<&str>(rng, &["calls", "calls", "jobs"]),
+        day: START + rng.random_range(0..MONTHS).months() + rng.random_range(0..28).days(),
+        quantity: *one(rng, &[0, 1, 10, 10]) * rng.random_range(1..300),
+    });
+    Deal { prices, plans, subscription, clauses, usage: usage.collect() }
+}
+
+fn some(rng: &mut SmallRng, entry: Value) -> Vec<Value> {
+    Vec::from_iter(chance(rng, 50).then_some(entry))
+}
+
+/// Adds each group of `optional` fields to a document with a chance in `percent`.
+fn with(rng: &mut SmallRng, percent: u32, document: Value, optional: impl IntoIterator<Item = Value>) -> Value {
+    optional.into_iter().filter(|_| chance(rng, percent)).fold(document, |document, fields| merged(&document, fields))
+}
+
+fn price(rng: &mut SmallRng, sku: &str) -> Value {
+    let first = json!({ "up_to": one(rng, &["1000", "3000"]), "rate": "0.10" });
+    let first = with(rng, 20, first, [json!({ "flat": "20" })]);
+    let tiers = json!([first, { "rate": one(rng, &["0.04", "0.04", "0.12"]) }]);
+    let capped = json!([{ "up_to": "2000", "rate": "0.10", "cap": "150" }, { "rate": "4", "block": "100" }]);
+    let package = with(rng, 30, json!({ "size": "500" }), [json!({ "round": "down" })]);
+    let models = [
+        json!({ "model": "per_unit", "rate": "0.08" }),
+        json!({ "model": "per_unit", "rate": "0.10" }),
+        with(rng, 30, json!({ "model": "graduated", "tiers": tiers }), [json!({ "bound": "lower" })]),
+        json!({ "model": "graduated", "tiers": capped }),
+        json!({ "model": "graduated", "tiers": [{ "up_to": "1000", "flat": "30" }, { "rate": "0.05" }], "flat_when_zero": true }),
+        json!({ "model": "volume", "tiers": tiers }),
+        json!({ "model": "stairstep", "tiers": [{ "up_to": "2000", "flat": "100" }, { "flat": "300" }] }),
+        json!({ "model": "package", "package": package, "rate": "40" }),
+    ];
+    let limit = one(
+        rng,
+        &[json!({ "minimum": "300" }), json!({ "maximum": "350" }), json!({ "minimum": "100", "maximum": "400" })],
+    )
+    .clone();
+    let limit = with(rng, 50, limit, [json!({ "prorate_limits": "days" })]);
+    let price = merged(one(rng, &models), json!({ "id": sku }));
+    let price = with(rng, 35, price, [json!({ "free_units": "800" }), limit]);
+    let rare = [
+        json!({ "name": "Usage" }),
+        json!({ "round_units": { "decimals": -2, "mode": "up" } }),
+        json!({ "pool": { "split_by": ["account", "sku"] } }),
+        json!({ "attribution": "sequence" }),
+        json!({ "per_record": "0.25" }),
+    ];
+    with(rng, 12, price, rare)
+}
+
+fn plan(rng: &mut SmallRng) -> Value {
+    let (period, factor) = *one(rng, &[("month", 1), ("month", 1), ("year", 12)]);
+    let timing = with(rng, 50, json!({ "period": period }), [json!({ "in": "advance" })]);
+    let fee = |id: &str, amount: u32| merged(&timing, json!({ "id": id, "amount": (amount * factor).to_string() }));
+    let seat = with(rng, 30, merged(&fee("seat", 15), json!({ "per_seat": true })), [json!({ "free_seats": "1" })]);
+    let base = with(rng, 20, fee("base", 90), [json!({ "name": "Base", "service": "platform", "unit": "months" })]);
+    let set_up = json!({ "id": "set-up", "amount": "50", "period": "once" });
+    let fees = [vec![base], some(rng, seat), some(rng, set_up)].concat();
+
+    let allowance = json!({ "id": "included", "skus": ["calls"], "units": one(rng, &["1000", "4000"]) });
+    let options = [
+        json!({ "per_seat": true }),
+        json!({ "carry_over": 1 }),
+        json!({ "prorate": "none" }),
+        json!({ "period": "quarter" }),
+        json!({ "shared": true }),
+    ];
+    let (allowance, price) = (with(rng, 20, allowance, options), price(rng, "calls"));
+    let discount = |rng: &mut SmallRng, discount: Value| {
+        let options = [json!({ "months": 2 }), json!({ "of": one(rng, &["fees", "usage"]) })];
+        let discount = with(rng, 35, discount, options);
+        chance(rng, 30).then_some(discount)
+    };
+    let discounts = [
+        json!({ "id": "offer", "percent": "20" }),
+        json!({ "id": "loyal", "percent": "50" }),
+        json!({ "id": "off", "amount": "25" }),
+    ];
+    let discounts = Vec::from_iter(discounts.into_iter().filter_map(|terms| discount(rng, terms)));
+
+    let plan = json!({
+        "kind": "Plan", "name": "basic", "catalogue": "app", "effective": START, "fees": fees,
+        "allowances": some(rng, allowance), "prices": some(rng, price), "discounts": discounts,
+    });
+    let trial = with(rng, 40, json!({ "trial_days": 14 }), [json!({ "trial": { "free_skus": ["calls"] } })]);
+    with(
+        rng,
+        25,
+        plan,
+        [trial, json!({ "anchor": "start" }), json!({ "notice_days": 30 }), json!({ "for": "renewal" })],
+    )
+}
+
+fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
+    let (calls, jobs) = (json!({ "service": "calls" }), json!({ "service": "jobs" }));
+    let ladder =
+        |key: &str, bound: &str, [first, second]: [&str; 2]| json!([{ "up_to": bound, key: first }, { key: second }]);
+    let threshold = one(rng, &[json!({ "spend": "300" }), json!({ "quantity": "4000" })]).clone();
+    let trigger =
+        with(rng, 20, merged(&threshold, json!({ "scope": calls })), [json!({ "bound": "upper", "per": "customer" })]);
+    let (trigger, group) = (json!({ "trigger": trigger }), json!({ "exclusive_group": "best" }));
+    let (yearly, customer) = (json!({ "period": "contract_year" }), json!({ "per": "customer" }));
+    let (scope, exclude) = (json!({ "scope": calls }), json!({ "exclude": [jobs] }));
+    let fee_tiers = json!({ "tiers": ladder("percent", "400", ["10", "5"]) });
+
+    let kinds = [
+        ("private_rate", json!({ "scope": jobs, "rate": "0.06" }), vec![json!({ "may_raise": true })]),
+        (
+            "private_rate",
+            json!({ "scope": calls, "tiers": ladder("rate", "2500", ["0.08", "0.03"]) }),
+            vec![yearly.clone(), customer.clone(), json!({ "model": "volume", "bound": "lower" })],
+        ),
+        (
+            "usage_commitment",
+            json!({ "amount": "500", "true_up": true }),
+            vec![scope.clone(), json!({ "overage_factor": "1.2" })],
+        ),
+        (
+            "waiver",
+            json!({ "source": jobs, "target": calls }),
+            vec![json!({ "percent": "50" }), json!({ "source_units": "2", "target_units": "3" }), customer.clone()],
+        ),
+        (
+            "percent",
+            json!({ "kind": "service", "scope": calls, "percent": "20" }),
+            vec![trigger.clone(), group.clone()],
+        ),
+        (
+            "percent",
+            json!({ "kind": "cross_service", "percent": "10" }),
+            vec![trigger, group, exclude.clone(), json!({ "base": "stage" })],
+        ),
+        (
+            "volume",
+            json!({ "bands": ladder("percent", "450", ["2", "15"]) }),
+            vec![yearly, json!({ "model": "graduated" }), scope.clone(), customer.clone(), json!({ "bound": "upper" })],
+        ),
+        (
+            "volume",
+            json!({ "scope": jobs, "measure": "quantity", "bands": ladder("percent", "2000", ["0", "10"]) }),
+            vec![],
+        ),
+        ("fixed_discount", json!({ "amount": "60" }), vec![scope.clone(), json!({ "text": "Rebate" })]),
+        (
+            "credit",
+            json!({ "amount": "500" }),
+            vec![scope.clone(), json!({ "stage": "after" }), json!({ "priority": 1 })],
+        ),
+        ("prepayment", json!({ "amount": "900" }), vec![json!({ "purchase": true }), json!({ "percent": "10" })]),
+        ("minimum", json!({ "amount": "400" }), vec![scope.clone(), customer.clone(), json!({ "payer": "acme" })]),
+        ("maximum", json!({ "amount": "700" }), vec![exclude, customer]),
+        (
+            "percent_fee",
+            one(rng, &[json!({ "percent": "10" }), fee_tiers]).clone(),
+            vec![json!({ "minimum": "70" }), json!({ "base": "list" }), json!({ "per": "account" }), scope],
+        ),
+        ("fee", json!({ "amount": "100" }), vec![json!({ "quantity": "2" })]),
+    ];
+    let mut clauses = Vec::new();
+    for (number, (mechanism, terms, options)) in kinds.into_iter().enumerate() {
+        let clause = merged(&terms, json!({ "id": format!("{mechanism}-{number}"), "mechanism": mechanism }));
+        clauses.extend(chance(rng, percent).then(|| with(rng, 35, clause, options)));
+    }
+    clauses
+}

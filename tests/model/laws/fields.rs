@@ -1,0 +1,51 @@
+//! Checks that the deals draw every field of a plan and of a clause, so that a new field meets the laws.
+
+use std::collections::BTreeSet;
+
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+use reckoner_model::model::series::list;
+use serde_json::Value;
+
+use crate::draw;
+
+/// The fields that no deal has. Twins add the dates.
+const NOT_DRAWN: &str = "
+    allowances.keep_included clauses.account clauses.auto_top_up clauses.carry_over clauses.credits_reduce
+    clauses.decimals clauses.effective clauses.from clauses.included clauses.itemised clauses.lasting
+    clauses.marketplace clauses.marketplace_share clauses.once clauses.own_bill clauses.prorate clauses.rates
+    clauses.service clauses.sharing clauses.starts clauses.to clauses.true_up_rate clauses.until clauses.years
+    fees.days fees.model fees.prorate fees.tiers plan.caps plan.features plan.months prices.changes prices.multiplier
+    prices.payout prices.percent prices.prorate prices.reached_by prices.records";
+
+fn keys(document: &Value) -> impl Iterator<Item = &String> {
+    document.as_object().into_iter().flat_map(|fields| fields.keys())
+}
+
+#[test]
+fn every_field_is_drawn_or_listed() {
+    let schemas =
+        [include_str!("../../../client/schemas/plan.json"), include_str!("../../../client/schemas/contract.json")];
+    let [plan, contract] = schemas.map(|text| serde_json::from_str::<Value>(text).unwrap());
+    let lists = [("fees", "Fee"), ("allowances", "Allowance"), ("prices", "Price"), ("discounts", "Discount")];
+    let mut missing = BTreeSet::from_iter(keys(&plan["properties"]).map(|key| format!("plan.{key}")));
+    for (name, definition) in lists {
+        let fields = &plan["$defs"][format!("{definition}Document")]["properties"];
+        missing.extend(keys(fields).map(|key| format!("{name}.{key}")));
+    }
+    for clause in list(&contract["$defs"]["ClauseDocument"], "oneOf") {
+        missing.extend(keys(&clause["properties"]).map(|key| format!("clauses.{key}")));
+    }
+
+    for deal in (0..300).map(|seed| draw::deal(&mut SmallRng::seed_from_u64(seed))) {
+        let mut documents = Vec::from_iter(deal.clauses.iter().map(|clause| ("clauses", clause)));
+        for plan in &deal.plans {
+            documents.push(("plan", plan));
+            documents.extend(lists.iter().flat_map(|(name, _)| list(plan, name).iter().map(|entry| (*name, entry))));
+        }
+        for (name, document) in documents {
+            keys(document).for_each(|key| _ = missing.remove(&format!("{name}.{key}")));
+        }
+    }
+    assert_eq!(missing, NOT_DRAWN.split_whitespace().map(str::to_owned).collect());
+}

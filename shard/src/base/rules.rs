@@ -77,6 +77,8 @@ pub struct Rules {
     pub shares_progress: bool,
     /// A trigger counts spend before credits, and an unmet one leaves its exclusive group.
     pub evaluates_triggers_first: bool,
+    /// Private rates and waivers start from the cost of usage after its price's maximum.
+    pub reprices_after_maximums: bool,
 }
 
 impl Rules {
@@ -111,6 +113,7 @@ impl Rules {
 
             shares_progress: machine >= 4,
             evaluates_triggers_first: machine >= 4,
+            reprices_after_maximums: machine >= 4,
         }
     }
 

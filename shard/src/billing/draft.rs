@@ -50,7 +50,7 @@ pub struct Draft<'a> {
     pub net: Vec<Money>,
     pub(super) by_item: Vec<ItemLines>,
     /// Of usage lines, by their ids: what private rates changed of their amounts, and what commitments on usage added.
-    repriced: BTreeMap<u32, Money>,
+    pub(super) repriced: BTreeMap<u32, Money>,
     overage: BTreeMap<u32, Money>,
     /// Of usage lines, by their ids: the units that waivers took.
     pub waived: BTreeMap<u32, i128>,

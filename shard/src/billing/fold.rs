@@ -150,6 +150,10 @@ pub(super) fn fold_under<'a>(
         };
         let bit = |stage: &Stage| 1u32 << *stage as u32;
         let with_clauses = contract.clauses.iter().flat_map(Clause::stages).fold(0, |all, stage| all | bit(stage));
+        let repricing = bit(&Stage::PrivateRates) | bit(&Stage::UsageCommitment) | bit(&Stage::UsageWaiver);
+        if input.rules.reprices_after_maximums && with_clauses & repricing != 0 {
+            drafts.iter_mut().for_each(Draft::spread_maximums);
+        }
         for stage in stages.iter().filter(|stage| with_clauses & bit(stage) != 0 && **stage != Stage::Rounding) {
             terms.apply_with(*stage, &mut drafts, &mut memory.charge_names)?;
         }

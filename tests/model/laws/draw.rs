@@ -26,8 +26,7 @@ pub fn deal(rng: &mut SmallRng) -> Deal {
         });
         plan["discounts"].as_array_mut().expect("a list").retain(|discount| discount["amount"].is_null());
     }
-    // A private rate or a waiver lowers the charges that a price's maximum has already capped, so it depends on the days
-    // that bear the cap.
+    // The value of a private rate or a waiver depends on the days that bear a price's maximum.
     let mut all_prices = prices.iter().chain(plans.iter().flat_map(|plan| list(plan, "prices")));
     if all_prices.any(|price| price["maximum"].is_string()) {
         clauses.retain(|clause| !matches!(clause["mechanism"].as_str(), Some("private_rate" | "waiver")));

@@ -1,5 +1,6 @@
 //! Applies contract clauses in stages: rates, discounts, commitments, credits and tax.
 
+mod capped_usage;
 pub(super) mod charge_names;
 pub(super) mod coupon_months;
 pub mod deficit;

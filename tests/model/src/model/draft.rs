@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::balance::paid_by;
 use super::calendar::Cycle;
+use super::charge::same_item;
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
@@ -214,7 +215,20 @@ impl Draft<'_> {
         let is_price = |line: &&Line| self.is_by(line, mechanisms);
         let changes = self.lines.iter().filter(|line| line.of == Some(slice)).filter(is_price);
         let changes = changes.map(|line| &line.amount);
-        &self.lines[slice].amount + changes.total()
+        self.capped(&self.lines[slice]) + changes.total()
+    }
+
+    /// A slice less its share of its price's maximum.
+    fn capped(&self, slice: &Line) -> Exact {
+        let of_item =
+            || self.lines.iter().filter(|line| same_item(line, slice) && line.is_returned == slice.is_returned);
+        let excess = -of_item().filter(|line| line.origin == "maximum").map(|line| &line.amount).total();
+        let costs = of_item().filter(|line| line.origin == "per_record" || line.origin.parse::<u32>().is_ok());
+        let cost: Exact = costs.map(|line| &line.amount).total();
+        if excess <= whole(0) || cost <= whole(0) {
+            return slice.amount.clone();
+        }
+        &slice.amount - rounded(&(&slice.amount * excess.min(cost.clone()) / cost), SCALE)
     }
 
     /// The lines of an item.

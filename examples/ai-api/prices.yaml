@@ -34,7 +34,7 @@ catalogue: ai
 effective: 2026-01-01
 anchor: start
 allowances:
-  - { id: tokens, units: "1", skus: [small-input, small-cached, small-output], keep_included: true }
+  - { id: tokens, units: "1", skus: [small-input, small-cached, small-output] }
 features: { small: true }
 caps: [{ id: prepaid, unfunded: "0" }]
 ---
@@ -46,6 +46,6 @@ anchor: start
 fees:
   - { id: base, name: Pro plan, amount: "20", period: month, in: advance }
 allowances:
-  - { id: tokens, units: "10", skus: [small-input, small-cached, small-output], keep_included: true }
+  - { id: tokens, units: "10", skus: [small-input, small-cached, small-output] }
 features: { small: true, large: true }
 caps: [{ id: prepaid, unfunded: "0" }]

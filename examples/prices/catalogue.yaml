@@ -43,4 +43,4 @@ prices:
       - { up_to: "10", rate: "3" }
       - { rate: "2" }
   # If a subscription starts during the month, the `minimum` is prorated by days.
-  - { id: mail, model: per_unit, rate: "0.02", minimum: "31", prorate_limits: days }
+  - { id: mail, model: per_unit, rate: "0.02", minimum: "31" }

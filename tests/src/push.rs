@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A document as it is applied.
 pub fn document(kind: &str, json: serde_json::Value) -> proto::Document {
-    proto::Document { kind: kind.to_owned(), json: json.to_string().into(), source: String::new() }
+    proto::Document { kind: kind.to_owned(), json: json.to_string().into(), ..Default::default() }
 }
 
 /// Sets all clocks at once, and waits until nodes have asked each other what theirs say: they do every second.

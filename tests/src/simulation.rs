@@ -93,7 +93,7 @@ fn documents(world: &World) -> Vec<proto::Document> {
     let document = |kind: &str, json: serde_json::Value| proto::Document {
         kind: kind.to_owned(),
         json: json.to_string().into(),
-        source: String::new(),
+        ..Default::default()
     };
     let mut issuer = json!({ "name": "Simulated", "payment_days": 0 });
     if let Some(numbering) = invoice_numbers::settings(world) {

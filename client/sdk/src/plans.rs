@@ -1,17 +1,22 @@
-//! Completes plans, shared contracts and tax rates with the newest version of their catalogue, for local checks and
-//! simulations. [`Client::submit`] leaves the merge to the cluster, which keeps simultaneous changes.
+//! Completes documents with their current versions in the cluster, for local checks and simulations.
+//! [`Client::submit`] leaves the merge to the cluster, which keeps simultaneous changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::source::catalogue_history::{CatalogueHistory, has_same_prices};
-use crate::source::document::{Document, SourceDocument, join_plans};
+use crate::source::document::{Document, SourceDocument, join_parts};
+use crate::source::omitted::customer::CustomerVersions;
+use crate::source::omitted::notes::Notes;
+use crate::source::stated_keys::StatedKeys;
 
 impl Client {
     /// Completes the catalogues and plans among documents; `month` is the one that runs now. Answers whether any of
@@ -39,16 +44,50 @@ impl Client {
                 let catalogue =
                     CatalogueDocument { plans: Vec::new(), shared: Vec::new(), ..newest.clone().ok_or_else(missing)? };
                 documents.push(alone.in_place_of(Document::Catalogue(Box::new(catalogue))));
-                join_plans(documents);
+                join_parts(documents);
                 is_changed = true;
             }
             for placed in documents.iter_mut() {
+                let keys = placed.stated_keys();
                 if let (Document::Catalogue(own), Some(newest)) = (&mut placed.document, &newest) {
-                    is_changed |= own.name == name && follow(own, newest, month);
+                    is_changed |= own.name == name && follow(own, &keys, newest, month);
                 }
             }
         }
         Ok(is_changed)
+    }
+
+    /// Gives hierarchies and contracts the keys that they omit, as applying them would.
+    #[doc(hidden)]
+    pub async fn complete_customers(&self, documents: &mut [SourceDocument]) -> Result<(), Error> {
+        let mut customers = BTreeMap::new();
+        for placed in documents {
+            let root = match &placed.document {
+                Document::Hierarchy(hierarchy) => hierarchy.root.clone(),
+                Document::Contract(contract) => contract.root.clone(),
+                _ => continue,
+            };
+            if !customers.contains_key(&root) {
+                customers.insert(root.clone(), self.customer_versions(&root).await?.0);
+            }
+            let keys = placed.stated_keys();
+            customers.entry(root).or_default().complete(&mut placed.document, &keys, &mut Notes::default());
+        }
+        Ok(())
+    }
+
+    /// A customer's current documents and their ETag. Both are empty for a new customer.
+    #[doc(hidden)]
+    pub async fn customer_versions(&self, root: &AccountId) -> Result<(CustomerVersions, String), Error> {
+        let reply = match self.recent_documents(root).await {
+            Err(error) if error.reason() == Some(Reason::UnknownCustomer) => return Ok(Default::default()),
+            reply => reply?,
+        };
+        let unreadable = |error| Error::invalid(format!("cannot read a document returned by the cluster: {error}"));
+        let hierarchy = Some(HierarchyDocument::from_json(&reply.hierarchy).map_err(unreadable)?);
+        let contracts = reply.contracts.iter().map(|version| ContractDocument::from_json(&version.json));
+        let contracts = contracts.collect::<Result<_, _>>().map_err(unreadable)?;
+        Ok((CustomerVersions { hierarchy, contracts }, reply.etag().to_owned()))
     }
 
     /// The newest version of a catalogue as it was written; `None` where the cluster has none.
@@ -65,13 +104,16 @@ impl Client {
 
 /// Gives a version the plans of the newest that it does not state itself. Where only plans are new, it comes into force
 /// with the month of the first of them, or at once. Answers whether it is different now.
-fn follow(own: &mut CatalogueDocument, newest: &CatalogueDocument, month: CycleId) -> bool {
-    if own.effective < newest.effective && !has_same_prices(own, newest) {
+fn follow(own: &mut CatalogueDocument, keys: &StatedKeys, newest: &CatalogueDocument, month: CycleId) -> bool {
+    let mut history = CatalogueHistory { versions: [(newest.effective, newest.clone())].into(), month, usage: None };
+    let mut merged = own.clone();
+    history.complete(&mut merged, keys, &mut Notes::default());
+    if own.effective < newest.effective && !has_same_prices(&merged, newest) {
         return false;
     }
-    let has_parts = [&*own, newest].iter().any(|version| !version.plans.is_empty() || !version.shared.is_empty());
-    let mut history = CatalogueHistory { versions: [(newest.effective, newest.clone())].into(), month, usage: None };
-    history.put_version(own.clone());
-    let merged = history.versions.into_values().next_back().filter(|merged| has_parts && merged != own);
-    merged.map(|merged| *own = merged).is_some()
+    if [&merged, newest].iter().any(|version| !version.plans.is_empty() || !version.shared.is_empty()) {
+        history.put_version(merged);
+        merged = history.versions.into_values().next_back().expect("a version was just added");
+    }
+    std::mem::replace(own, merged) != *own
 }

@@ -59,7 +59,12 @@ fn account(value: &str) -> AccountId {
 
 fn document(kind: &str, mut value: Value) -> Document {
     value["kind"] = json!(kind);
-    Document { kind: kind.into(), json: serde_json::to_vec(&value).unwrap().into(), source: kind.to_lowercase() }
+    Document {
+        kind: kind.into(),
+        json: serde_json::to_vec(&value).unwrap().into(),
+        source: kind.to_lowercase(),
+        ..Document::default()
+    }
 }
 
 /// Transfer at 0.09 a GB up to 1,000 GB, then 0.05; ten percent off.

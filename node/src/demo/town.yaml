@@ -72,7 +72,7 @@ effective: FIRST_MONTH-01
 fees:
   - { id: seat, name: Team seats, service: platform, amount: "12", period: month, in: advance, per_seat: true }
 allowances:
-  - { id: compute, units: "200", per_seat: true, keep_included: true }
+  - { id: compute, units: "200", per_seat: true }
 ---
 kind: Plan
 name: business

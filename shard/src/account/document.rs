@@ -103,9 +103,18 @@ pub struct AccountDocument {
     /// month such as `2024-09`. Default: the current cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<CycleId>,
+    /// If true, the account stays when a later document omits it. Reckoner sets it for an account that a call, a move or
+    /// a partial document adds. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub added_by_call: bool,
 }
 
 impl AccountDocument {
+    /// An account with the default payer, which always belongs to the hierarchy.
+    pub fn new(id: AccountId) -> AccountDocument {
+        AccountDocument { id, payer: None, group: None, from: None, until: None, since: None, added_by_call: false }
+    }
+
     /// The stated period of membership; unbounded where nothing is stated.
     pub fn period(&self) -> Period {
         Period { from: self.from.unwrap_or(Timestamp(i64::MIN)), until: self.until.unwrap_or(Timestamp(i64::MAX)) }

@@ -64,6 +64,13 @@ impl Hierarchy {
         }
     }
 
+    /// Marks an account as added by a call, unless a file has listed it `before`.
+    pub fn mark_added(&mut self, id: &AccountId, before: &Hierarchy) {
+        if let Ok(at) = self.accounts.binary_search_by(|account| account.id.cmp(id)) {
+            self.accounts[at].is_added_by_call |= before.account(id).is_none_or(|known| known.is_added_by_call);
+        }
+    }
+
     /// Takes an amended excerpt back. Nothing is copied but the accounts behind the first new one, which move up.
     pub fn merge(&mut self, excerpt: Hierarchy) {
         let mut all = std::mem::take(&mut self.accounts);

@@ -31,6 +31,7 @@ pub struct AccountParts {
     pub id: AccountId,
     pub periods: Option<Vec<Period>>,
     pub terms: Vec<TermParts>,
+    pub is_added_by_call: bool,
 }
 
 /// Payer and group (places in their lists) from a cycle on.
@@ -52,6 +53,7 @@ impl Hierarchy {
             id: account.id.clone(),
             periods: account.periods.as_ref().map(|periods| periods.to_vec()),
             terms: account.terms.as_slice().iter().map(term).collect(),
+            is_added_by_call: account.is_added_by_call,
         };
         Parts {
             root: self.root.clone(),
@@ -88,7 +90,8 @@ impl Hierarchy {
                 [one] => Terms::One(*one),
                 many => Terms::Many(many.into()),
             };
-            accounts.push(Account { id: account.id, periods: account.periods.map(Into::into), terms });
+            let (periods, is_added_by_call) = (account.periods.map(Into::into), account.is_added_by_call);
+            accounts.push(Account { id: account.id, periods, terms, is_added_by_call });
         }
         accounts.is_sorted_by(|one, next| one.id < next.id).then_some(Hierarchy {
             root: parts.root,

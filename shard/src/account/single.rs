@@ -30,7 +30,7 @@ impl Hierarchy {
             live_from: None,
             payers: vec![root.clone()],
             groups: Vec::new(),
-            accounts: vec![Account { id: root.clone(), periods: None, terms }],
+            accounts: vec![Account { id: root.clone(), periods: None, terms, is_added_by_call: false }],
         }
     }
 

@@ -125,7 +125,8 @@ impl Hierarchy {
         // A new account has no history to conflict with.
         let index = match self.accounts.binary_search_by(|account| account.id.cmp(id)) {
             Err(index) => {
-                let account = Account { id: id.clone(), periods: Some([begun].into()), terms: Terms::One(term) };
+                let (periods, terms) = (Some([begun].into()), Terms::One(term));
+                let account = Account { id: id.clone(), periods, terms, is_added_by_call: false };
                 self.accounts.insert(index, account);
                 return Ok(());
             }

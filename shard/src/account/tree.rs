@@ -42,6 +42,8 @@ pub struct Account {
     pub(super) periods: Option<Box<[Period]>>,
     /// Payer and group from a cycle's start on, in order; the first also holds before its cycle.
     pub(super) terms: Terms,
+    /// A file that omits the account keeps it.
+    pub(super) is_added_by_call: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -263,7 +265,7 @@ impl PayerAndGroupIndexes<'_> {
 
     fn account_of(&self, row: Row<'_>, since: CycleId) -> Account {
         let terms = Terms::One(self.term_of(&row, since));
-        Account { id: row.id.clone(), periods: row.into_periods(), terms }
+        Account { id: row.id.clone(), is_added_by_call: row.is_added_by_call, periods: row.into_periods(), terms }
     }
 
     fn amended(
@@ -291,11 +293,11 @@ impl PayerAndGroupIndexes<'_> {
             all.push(wanted);
             terms = if all.len() == 1 { Terms::One(all[0]) } else { Terms::Many(all.into()) };
         }
-        let periods = row.into_periods();
+        let (is_added_by_call, periods) = (row.is_added_by_call, row.into_periods());
         if periods != account.periods {
             check_periods(account, periods.as_deref(), counted)?;
         }
-        Ok(Account { id: account.id.clone(), periods, terms })
+        Ok(Account { id: account.id.clone(), periods, terms, is_added_by_call })
     }
 }
 
@@ -374,6 +376,7 @@ impl Hierarchy {
                 id: own.id.clone(),
                 periods: own.periods.clone(),
                 terms: Terms::One(Term { since: self.first, payer: 0, group }),
+                is_added_by_call: false,
             }
         };
         Hierarchy {
@@ -427,6 +430,7 @@ impl Hierarchy {
                 from,
                 until,
                 since: None,
+                added_by_call: account.is_added_by_call,
             };
             let bound = |at: Timestamp, open: i64| (at.0 != open).then_some(at);
             match account.periods() {
@@ -471,17 +475,19 @@ struct Row<'a> {
     group: Option<&'a GroupName>,
     since: Option<CycleId>,
     periods: Vec<Period>,
+    is_added_by_call: bool,
 }
 
 impl<'a> Row<'a> {
     fn empty(id: &'a AccountId) -> Row<'a> {
-        Row { id, payer: None, pays: None, group: None, since: None, periods: Vec::new() }
+        Row { id, payer: None, pays: None, group: None, since: None, periods: Vec::new(), is_added_by_call: false }
     }
 
     fn add(&mut self, account: &'a AccountDocument) {
         self.payer = self.payer.or(account.payer.as_ref());
         self.group = self.group.or(account.group.as_ref());
         self.since = self.since.max(account.since);
+        self.is_added_by_call |= account.added_by_call;
         self.periods.push(account.period());
     }
 

@@ -185,6 +185,8 @@ pub enum Feature {
     BindingHolds,
     /// An end without a date keeps today billable, erasure waits for all charges, and a deletion is dated.
     CompleteOffboarding,
+    /// Documents record the prices and accounts that calls have added.
+    RecordedAdditions,
 }
 
 impl Feature {
@@ -197,7 +199,7 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
-            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding => 4,
+            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding | RecordedAdditions => 4,
         }
     }
 }

@@ -56,8 +56,8 @@ pub struct ContractDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<CycleId>,
     /// First billing cycle of the first contract year. Prices with `period: contract_year` count their years from this
-    /// cycle. The default is `effective`, and a later cycle is not allowed. To keep the current contract year running
-    /// in a new contract version, set `starts` to the start that the earlier version used.
+    /// cycle. A later cycle than `effective` is not allowed. By default, the year of the previous version runs on, and
+    /// a first contract counts from the customer's first cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub starts: Option<CycleId>,
     /// The order of the steps (stages) that compute this customer's bills, such as discounts, credits and tax. The list
@@ -365,6 +365,19 @@ pub struct Heading<'a> {
     pub until: Option<CycleOrDay>,
 }
 
+/// Evaluates an expression on the fields that all clauses have.
+macro_rules! of_any_clause {
+    ($document:expr, |$clause:ident| $value:expr) => {
+        of_any_clause!($document, $clause, $value, PrivateRate UsageCommitment Percent Waiver Volume FixedDiscount Credit
+            Commitment Prepayment PercentFee Fee CustomLine Minimum Maximum Tax Currency)
+    };
+    ($document:expr, $clause:ident, $value:expr, $($mechanism:ident)*) => {
+        match $document {
+            $(ClauseDocument::$mechanism($clause) => $value,)*
+        }
+    };
+}
+
 impl ClauseDocument {
     pub fn id(&self) -> &str {
         self.heading().id
@@ -381,20 +394,17 @@ impl ClauseDocument {
     }
 
     pub fn heading(&self) -> Heading<'_> {
-        macro_rules! heading {
-            ($($mechanism:ident)*) => {
-                match self {
-                    $(ClauseDocument::$mechanism(clause) => Heading {
-                        id: &clause.id,
-                        text: clause.text.as_deref(),
-                        effective: clause.effective,
-                        until: clause.until,
-                    },)*
-                }
-            };
-        }
-        heading!(PrivateRate UsageCommitment Percent Waiver Volume FixedDiscount Credit Commitment Prepayment PercentFee
-            Fee CustomLine Minimum Maximum Tax Currency)
+        of_any_clause!(self, |clause| Heading {
+            id: &clause.id,
+            text: clause.text.as_deref(),
+            effective: clause.effective,
+            until: clause.until,
+        })
+    }
+
+    #[doc(hidden)]
+    pub fn effective_mut(&mut self) -> &mut Option<CycleOrDay> {
+        of_any_clause!(self, |clause| &mut clause.effective)
     }
 }
 

@@ -64,7 +64,7 @@ clause!(
         #[serde(default, skip_serializing_if = "Option::is_none")]
         period: Option<LadderPeriod>,
         /// First cycle of the first contract year. Requires `period: contract_year`. Default: the clause's first cycle.
-        /// In a new contract version, repeat the previous version's start, or the contract year restarts.
+        /// A new contract version keeps the year of the clause with the same id.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// If true, the private rate also applies where it is higher than the list price.
@@ -169,7 +169,7 @@ clause!(
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
         /// First cycle of the first contract year. Requires `period: contract_year`. Default: the clause's first cycle.
-        /// In a new contract version, repeat the previous version's start, or the contract year restarts.
+        /// A new contract version keeps the year of the clause with the same id.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// The discount bands in ascending order, starting at zero. The last band has no `up_to`.
@@ -297,13 +297,13 @@ clause!(
         /// line charges the difference.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         minimum: Option<String>,
-        /// How the minimum fee is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
+        /// How the minimum fee is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `days`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// Day or timestamp at which the minimum fee starts. Requires `prorate`. Default: the clause's start.
+        /// Day or timestamp at which the minimum fee starts. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which the minimum fee ends (exclusive). Requires `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the minimum fee ends (exclusive). Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the fee is computed for each payer or for each account.
@@ -380,14 +380,14 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The minimum spend for one billing cycle.
         amount: String,
-        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
+        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `days`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// Day or timestamp at which the minimum spend starts to apply. Requires `prorate`. Default: the clause's
+        /// Day or timestamp at which the minimum spend starts to apply. Default: the clause's
         /// start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which the minimum spend ends (exclusive). Requires `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the minimum spend ends (exclusive). Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the minimum applies to each payer that has charges in `scope`, or to all payers together.
@@ -420,13 +420,13 @@ clause!(
         exclude: Vec<ScopeDocument>,
         /// The maximum spend for one billing cycle.
         amount: String,
-        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `none`.
+        /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `days`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// Day or timestamp at which the spend cap starts to apply. Requires `prorate`. Default: the clause's start.
+        /// Day or timestamp at which the spend cap starts to apply. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// Day or timestamp at which the spend cap ends (exclusive). Requires `prorate`. Default: the clause's end.
+        /// Day or timestamp at which the spend cap ends (exclusive). Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
         /// Whether the cap applies to each payer separately, or to all payers together.

@@ -36,8 +36,8 @@ clause!(
         /// Bill lines to leave out of `scope`. These lines are not discounted and do not count towards the commitment.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// First billing cycle of the first contract year. Default: the clause's first cycle. In a new contract
-        /// version, set `starts` to the cycle that the previous version used. Otherwise, the contract year restarts.
+        /// First billing cycle of the first contract year. Default: the clause's first cycle. A new contract
+        /// version keeps the year of the clause with the same id.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
         /// Committed spend for each contract year, in order. List 1 to 20 amounts. Nothing is committed after the last
@@ -118,8 +118,7 @@ clause!(
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
         /// First billing cycle of the first contract year. Allowed only with `period: contract_year`. Default: the
-        /// clause's first cycle. In a new contract version, set `starts` to the cycle that the previous version used.
-        /// Otherwise, the contract year restarts.
+        /// clause's first cycle. A new contract version keeps the year of the clause with the same id.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
     }

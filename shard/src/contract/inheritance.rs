@@ -110,7 +110,8 @@ impl ContractDocument {
     }
 
     /// The contract without the parts that calls can change: plan subscriptions and grants.
-    pub(crate) fn without_amendments(mut self) -> ContractDocument {
+    #[doc(hidden)]
+    pub fn without_amendments(mut self) -> ContractDocument {
         let accepted = &self.grants.agreements;
         self.agreements.retain(|agreement| agreement.offer.is_some() || !accepted.contains(&agreement.service));
         let granted: BTreeSet<String> = std::mem::take(&mut self.grants).clauses.into_iter().collect();

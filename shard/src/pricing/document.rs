@@ -12,6 +12,7 @@ use super::document_pool::FreePoolDocument;
 use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
+use super::price_change::PriceChange;
 use super::self_service::SelfServiceDocument;
 use super::shared_terms::SharedTerms;
 use super::sign_up::SignUpDocument;
@@ -72,6 +73,10 @@ pub struct CatalogueDocument {
     /// The prices that SKUs refer to by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prices: Vec<PriceDocument>,
+    /// The prices that calls have set, oldest first. Leave this out to keep them all. A file that lists one has the last
+    /// word on that price.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub price_changes: Vec<PriceChange>,
     /// The free pools. A free pool is a quantity of free units that several SKUs share. Free units are subtracted
     /// before tiers apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -316,8 +321,9 @@ pub struct LevelDocument {
     #[serde(default)]
     pub weigh: LevelWeigh,
     /// If true, each billing cycle starts with the gauge's final value from the previous cycle. If false, each cycle
-    /// starts at zero.
+    /// starts at zero. With `records: share`, it is always false.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(extend("default" = true)))]
     pub carry: bool,
 }
 

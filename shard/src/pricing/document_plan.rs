@@ -157,7 +157,7 @@ pub struct AllowanceDocument {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skus: Vec<String>,
     /// How often the units are granted. Units that are granted `once` last as long as the subscription. Default:
-    /// `month`.
+    /// `month`. Required if the plan has only one-time fees.
     #[serde(default = "month", skip_serializing_if = "is_month")]
     pub period: FeePeriod,
     /// If true, `units` is granted for each seat, and all seats share the total. Default: false.
@@ -167,8 +167,7 @@ pub struct AllowanceDocument {
     /// prorate by whole days. With `none`, the full allowance is granted. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
-    /// If true, usage that was included stays included when the subscription changes or ends later in the period. The
-    /// allowance is still prorated if the change lowers the period's fees. Default: false.
+    /// Has no effect on new bills, on which included usage always stays included. Bills of 0.3.0 need it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_included: bool,
     /// The number of further periods in which an allowance's unused units remain available, from 0 to 120. For example,

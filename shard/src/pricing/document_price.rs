@@ -76,7 +76,7 @@ pub struct PriceDocument {
     pub maximum: Option<String>,
     /// How the price's `minimum` and `maximum` are prorated when a subscription to the SKU covers only part of the
     /// billing cycle. If one minimum or maximum applies to several subscriptions, it is prorated by the time in which
-    /// at least one of them is active. Without a subscription, the minimum and maximum apply in full. Default: `none`.
+    /// at least one of them is active. Without a subscription, the minimum and maximum apply in full. Default: `days`.
     #[serde(default = "whole", skip_serializing_if = "is_whole")]
     pub prorate_limits: Prorate,
     /// If true, the flat fee of the first tier is charged even if there are no billable units. This covers two cases.

@@ -21,6 +21,7 @@ impl Fingerprint {
             kind: _,
             effective: _,
             source: _,
+            price_changes: _,
             waves: _,
             sign_up: _,
             self_service: _,

@@ -93,14 +93,7 @@ impl<'d> CycleDocuments<'d> {
             let first = self.contracts.get(&root).map_or(self.cycle, |own| own.effective);
             let mut document = Hierarchy::single(&root, name, first, Close::Manual, Grace::default()).document(None);
             for account in accounts.into_iter().filter(|own| !own.is_empty() && *own != payer) {
-                document.accounts.push(AccountDocument {
-                    id: id(account)?,
-                    payer: None,
-                    group: None,
-                    from: None,
-                    until: None,
-                    since: None,
-                });
+                document.accounts.push(AccountDocument::new(id(account)?));
             }
             directory.add_hierarchy(&document, self.cycle, 0);
             self.hierarchies.push(document);

@@ -100,7 +100,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     };
     let json = serde_json::to_vec(&transfer).map_err(|error| Error::invalid(error.to_string()))?;
     let source = format!("move of {account}");
-    let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source };
+    let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source, ..Default::default() };
     if arguments.plan {
         client.check_documents(proto::CheckRequest { documents: vec![document] }).await?;
         show(&moved, out);

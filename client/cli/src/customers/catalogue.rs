@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
+use reckoner_sdk::source::omitted::catalogue::spell_out_catalogue;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -138,7 +139,8 @@ async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result
         return Ok(Exit::Ok);
     }
     let document = CatalogueDocument::from_json(&reply.json).map_err(|error| unreadable(error.to_string()))?;
-    let yaml = serde_saphyr::to_string(&document).map_err(|error| unreadable(error.to_string()))?;
+    let yaml =
+        serde_saphyr::to_string(&spell_out_catalogue(&document)).map_err(|error| unreadable(error.to_string()))?;
     if let Some(version) = version {
         out.say(&format!(
             "{} version {}, effective {}, hash {}",

@@ -9,10 +9,8 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::source::finding::Finding;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::problem::{Problem, Severity};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::WaveState;
 
@@ -91,10 +89,6 @@ async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<F
             Some(hierarchy) => hierarchy.clone(),
             None => {
                 let Some(reply) = found(client.recent_documents(&contract.root).await)? else { continue };
-                let stored = reply.contracts.last().and_then(|own| ContractDocument::from_json(&own.json).ok());
-                if let Some(name) = stored.and_then(|own| own.extends).filter(|_| contract.extends.is_none()) {
-                    findings.push(placed.finding(&leaves_shared_contract(&name)));
-                }
                 Hierarchy::create(&HierarchyDocument::from_json(&reply.hierarchy).map_err(unreadable)?)
             }
         };
@@ -111,15 +105,6 @@ async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<F
         findings.extend(news.map(|problem| placed.finding(&problem)));
     }
     Ok(findings)
-}
-
-fn leaves_shared_contract(name: &str) -> Problem {
-    Problem {
-        path: Vec::new(),
-        message: format!("this version takes the customer off shared contract '{name}', including any taxes in it"),
-        help: Some(format!("add `extends: {name}` to keep the shared terms")),
-        severity: Severity::Warning,
-    }
 }
 
 /// An answer, or nothing where the cluster does not know what was asked for.

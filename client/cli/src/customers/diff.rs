@@ -150,6 +150,7 @@ async fn compare(
 ) -> Result<(Vec<Row>, Vec<SourceDocument>), Error> {
     let mut completed = documents.to_vec();
     complete(&mut completed, findings, client, out).await?;
+    client.complete_customers(&mut completed).await?;
     let mut merged = preview::merged_catalogues(documents, client).await?;
     let (mut rows, mut missing) = (Vec::new(), Vec::new());
     for placed in &completed {

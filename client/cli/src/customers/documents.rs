@@ -190,13 +190,15 @@ fn jobs_of(documents: &[SourceDocument]) -> impl Iterator<Item = &[SourceDocumen
 }
 
 pub(super) fn wire<'d>(documents: impl IntoIterator<Item = &'d SourceDocument>) -> Vec<proto::Document> {
-    documents.into_iter().map(|placed| placed.document.wire(&placed.source.name)).collect()
+    documents.into_iter().map(SourceDocument::wire).collect()
 }
 
 async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
     let (job, wait_ms) = (uuid::Uuid::now_v7().to_string(), JOB_WAIT.as_millis() as u32);
-    client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(documents), wait_ms }).await?;
+    let first = client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(documents), wait_ms }).await?;
     let reply = wait(client, &job, Duration::from_secs(globals.timeout)).await?;
+    // Only the first reply also says what the documents keep.
+    let reply = proto::JobReply { warnings: first.warnings, ..reply };
     Ok(ApplyReport::new(job, &reply, documents))
 }
 

@@ -1,5 +1,6 @@
 //! `simulate --against` without a customer: the effect of documents on the bills of all customers.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use reckoner_files::documents::{expand, read_files};
@@ -19,8 +20,11 @@ pub async fn run(files: &[PathBuf], cycle: CycleId, globals: &Globals, out: &Out
         return Err(Error::invalid("the files above have errors; nothing was simulated"));
     }
 
-    let texts: Vec<Vec<u8>> = documents.iter().map(|own| own.document.canonical()).collect();
-    let request = TotalEffectRequest { text: texts.join(&b"\n---\n"[..]).into(), cycle: cycle.to_string(), top: 0 };
+    // The texts go as they were written, so that the cluster sees which keys they omit.
+    let sources = documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans));
+    let texts = BTreeMap::from_iter(sources.map(|placed| (&placed.source.name, placed.source.text.as_str())));
+    let text = Vec::from_iter(texts.into_values()).join("\n---\n");
+    let request = TotalEffectRequest { text: text.into(), cycle: cycle.to_string(), top: 0 };
     let client = globals.connect().await?;
     let mut totals = client.total_effect(request).await?;
     while let Some(summary) = totals.message().await.map_err(|status| Error::from_status(&status))? {

@@ -92,14 +92,7 @@ impl<'a> Rebuild<'a> {
         // A payer without a row would change in the current month.
         for id in document.payers().into_iter().chain([document.root.clone()]) {
             if document.accounts.iter().all(|own| own.id != id) {
-                document.accounts.push(AccountDocument {
-                    id,
-                    payer: None,
-                    group: None,
-                    from: None,
-                    until: None,
-                    since: None,
-                });
+                document.accounts.push(AccountDocument::new(id));
             }
         }
         document.accounts.iter_mut().for_each(|own| own.since = Some(since));

@@ -87,6 +87,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         zones: Vec::new(),
         prices: prices.map(|entry| price(&entry.item)).collect(),
         skus: skus.values().map(Entry::document).collect(),
+        price_changes: Vec::new(),
         pools,
         fees: Vec::new(),
         issuer: None,

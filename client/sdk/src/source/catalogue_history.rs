@@ -12,6 +12,10 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::PlanDocument;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
 
+use super::omitted::catalogue::{complete_catalogue, complete_plans, complete_shared};
+use super::omitted::notes::Notes;
+use super::stated_keys::StatedKeys;
+
 /// Plans and shared terms: the parts of a catalogue that are documents of their own.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Parts {
@@ -71,6 +75,24 @@ impl CatalogueHistory {
         Some(self.versions.entry(cycle).or_insert(copy))
     }
 
+    /// Fills in the keys that a version's text omits.
+    pub fn complete(&self, version: &mut CatalogueDocument, keys: &StatedKeys, notes: &mut Notes) {
+        complete_catalogue(version, keys, self.at(version.effective).or(self.versions.values().next()), notes);
+        self.complete_parts((&mut version.plans, &mut version.shared), keys, notes);
+    }
+
+    /// The same for plans and shared terms.
+    pub fn complete_parts(
+        &self,
+        parts: (&mut [PlanDocument], &mut [SharedTerms]),
+        keys: &StatedKeys,
+        notes: &mut Notes,
+    ) {
+        let newest = self.at(CycleId::LAST);
+        complete_plans(parts.0, keys, newest.map_or(&[], |newest| &newest.plans), notes);
+        complete_shared(parts.1, keys, newest.map_or(&[], |newest| &newest.shared), notes);
+    }
+
     /// Adds a version as a person wrote it. It keeps the parts that it omits.
     pub fn put_version(&mut self, stated: CatalogueDocument) {
         let (effective, parts) = (stated.effective, Parts::of(&stated));
@@ -84,15 +106,20 @@ impl CatalogueHistory {
             return self.put_parts(new_parts);
         }
 
-        // Later versions that only brought parts must not bring the old prices back.
+        // Later versions that only brought parts, or prices that calls set, must not bring the old prices back.
         for later in self.versions.range_mut(effective.next()..).map(|(_, version)| version) {
             let own_parts = Parts::of(later);
             let is_for_parts =
                 own_parts != Parts::of(&base) || own_parts.cycles().any(|cycle| cycle >= later.effective);
-            if !is_for_parts || !has_same_prices(later, &base) {
-                break;
-            }
-            *later = with_prices(later, &stated);
+            let calls = later.price_changes.strip_prefix(&base.price_changes[..]).unwrap_or_default();
+            let with_calls = |version: &CatalogueDocument| {
+                let mut version = version.clone();
+                calls.iter().try_for_each(|call| call.record_in(&mut version)).ok().map(|()| version)
+            };
+            let is_derived = (is_for_parts || !calls.is_empty())
+                && with_calls(&base).is_some_and(|derived| has_same_prices(later, &derived));
+            let Some(prices) = with_calls(&stated).filter(|_| is_derived) else { break };
+            *later = with_prices(later, &prices);
         }
 
         let mut version = CatalogueDocument { effective, ..with_prices(&base, &stated) };

@@ -1,102 +1,21 @@
-//! A document of any kind, with the file and position that it was read from.
+//! A document with the file and position that it was read from.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::problem::{PathPart, Problem};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::PlanDocument;
-use reckoner_shard::pricing::shared_terms::{SharedKind, SharedTerms};
+use reckoner_shard::pricing::shared_terms::SharedTerms;
 
+pub use super::any_document::Document;
 use super::finding::{Finding, Source};
 use super::node::{Kind, Node};
+use super::omitted::catalogue::{complete_catalogue, complete_plans, complete_shared};
+use super::omitted::customer::CustomerVersions;
+use super::omitted::notes::Notes;
+use super::stated_keys::StatedKeys;
 use crate::proto;
-
-/// One document of any kind.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Document {
-    Catalogue(Box<CatalogueDocument>),
-    Hierarchy(Box<HierarchyDocument>),
-    Contract(Box<ContractDocument>),
-    /// Until [`join_plans`] has put it into its catalogue, without which no node takes it.
-    Plan(Box<PlanDocument>),
-    /// A shared contract or tax rates. These go into their catalogue like a plan.
-    Shared(Box<SharedTerms>),
-}
-
-impl Document {
-    /// The word in the field `kind`.
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Document::Catalogue(_) => "Catalogue",
-            Document::Hierarchy(_) => "Hierarchy",
-            Document::Contract(_) => "Contract",
-            Document::Plan(_) => "Plan",
-            Document::Shared(own) if own.kind == SharedKind::TaxRates => "TaxRates",
-            Document::Shared(_) => "SharedContract",
-        }
-    }
-
-    /// The catalogue and the first cycle of a document that is stored in a catalogue.
-    #[doc(hidden)]
-    pub fn part_of(&self) -> Option<(&CatalogueName, CycleId)> {
-        match self {
-            Document::Plan(own) => Some((&own.catalogue, own.effective.cycle())),
-            Document::Shared(own) => Some((&own.catalogue, own.effective)),
-            _ => None,
-        }
-    }
-
-    /// Names such a document in a message.
-    #[doc(hidden)]
-    pub fn title(&self) -> String {
-        match self {
-            Document::Shared(own) if own.name.is_some() => own.to_string(),
-            Document::Shared(_) => "the TaxRates document".to_owned(),
-            _ => format!("plan {}", self.name()),
-        }
-    }
-
-    /// Whether this is an entry of one of a catalogue's lists.
-    fn is_entry(&self, catalogue: &CatalogueDocument, list: &str, index: usize) -> bool {
-        match (self, list) {
-            (Document::Plan(own), "plans") => catalogue.plans.get(index) == Some(own),
-            (Document::Shared(own), "shared") => catalogue.shared.get(index) == Some(own),
-            _ => false,
-        }
-    }
-
-    /// What it is about: the catalogue's name, the hierarchy's or contract's root.
-    pub fn name(&self) -> &str {
-        match self {
-            Document::Catalogue(document) => document.name.as_str(),
-            Document::Hierarchy(document) => document.root.as_str(),
-            Document::Contract(document) => document.root.as_str(),
-            Document::Plan(document) => &document.name,
-            Document::Shared(document) => document.name.as_deref().unwrap_or(document.catalogue.as_str()),
-        }
-    }
-
-    /// The canonical bytes that hashes are taken of.
-    pub fn canonical(&self) -> Vec<u8> {
-        match self {
-            Document::Catalogue(document) => document.canonical(),
-            Document::Hierarchy(document) => document.canonical(),
-            Document::Contract(document) => document.canonical(),
-            Document::Plan(document) => document.canonical(),
-            Document::Shared(document) => document.canonical(),
-        }
-    }
-
-    /// As the contract carries it.
-    pub fn wire(&self, source: &str) -> proto::Document {
-        proto::Document { kind: self.kind().to_owned(), json: self.canonical().into(), source: source.to_owned() }
-    }
-}
 
 /// A document with the place it was read from.
 #[derive(Clone, Debug)]
@@ -104,6 +23,7 @@ pub struct SourceDocument {
     pub document: Document,
     pub source: Arc<Source>,
     node: Node,
+    keys: StatedKeys,
     /// Of a catalogue: the plans and shared terms that were read from documents of their own.
     pub plans: Vec<SourceDocument>,
 }
@@ -111,8 +31,22 @@ pub struct SourceDocument {
 impl SourceDocument {
     /// For the file readers. `node` is the tree that `document` was read from.
     #[doc(hidden)]
-    pub fn new(document: Document, source: Arc<Source>, node: Node) -> SourceDocument {
-        SourceDocument { document, source, node, plans: Vec::new() }
+    pub fn new(mut document: Document, source: Arc<Source>, node: Node) -> SourceDocument {
+        let keys = StatedKeys::of(&document, &node);
+        complete_alone(&mut document, &keys);
+        SourceDocument { document, source, node, keys, plans: Vec::new() }
+    }
+
+    /// The keys that the text states, with those of the plans and shared terms that were joined to it.
+    #[doc(hidden)]
+    pub fn stated_keys(&self) -> StatedKeys {
+        StatedKeys(std::iter::once(self).chain(&self.plans).flat_map(|placed| placed.keys.0.iter().cloned()).collect())
+    }
+
+    /// As the API carries it. The cluster takes the keys that the text omits from the previous version.
+    pub fn wire(&self) -> proto::Document {
+        let stated_keys = self.stated_keys().0.into_iter().collect();
+        proto::Document { stated_keys, ..self.document.wire(&self.source.name) }
     }
 
     /// The bytes of the source at which the document begins.
@@ -135,13 +69,18 @@ impl SourceDocument {
     /// Another document, whose problems are told at the beginning of this one.
     pub(crate) fn in_place_of(&self, document: Document) -> SourceDocument {
         let node = Node { span: self.node.start(), kind: Kind::Null };
-        SourceDocument { document, source: self.source.clone(), node, plans: Vec::new() }
+        SourceDocument { document, source: self.source.clone(), node, keys: StatedKeys::default(), plans: Vec::new() }
     }
 }
 
 /// Puts each plan, shared contract and list of tax rates into the versions of its catalogue from the one of its month
-/// on. A document without any stays.
+/// on. A document without any stays. Each document first gets the keys that it omits from its earlier versions.
 pub fn join_plans(documents: &mut Vec<SourceDocument>) {
+    complete_from_each_other(documents);
+    join_parts(documents);
+}
+
+pub(crate) fn join_parts(documents: &mut Vec<SourceDocument>) {
     let (plans, mut others): (Vec<_>, Vec<_>) =
         std::mem::take(documents).into_iter().partition(|placed| placed.document.part_of().is_some());
     for placed in plans {
@@ -168,4 +107,52 @@ pub fn join_plans(documents: &mut Vec<SourceDocument>) {
         others.extend(is_alone.then_some(placed));
     }
     *documents = others;
+}
+
+/// Gives a document that has no earlier version its defaults.
+fn complete_alone(document: &mut Document, keys: &StatedKeys) {
+    let mut notes = Notes::default();
+    match document {
+        Document::Catalogue(catalogue) => {
+            complete_catalogue(catalogue, keys, None, &mut notes);
+            complete_plans(&mut catalogue.plans, keys, &[], &mut notes);
+        }
+        Document::Plan(plan) => complete_plans([&mut **plan], keys, &[], &mut notes),
+        other => drop(CustomerVersions::default().complete(other, keys, &mut notes)),
+    }
+}
+
+/// Completes each document from its earlier versions among the same documents.
+fn complete_from_each_other(documents: &mut [SourceDocument]) {
+    let mut by_subject = BTreeMap::<_, Vec<&mut SourceDocument>>::new();
+    for placed in documents {
+        let subject = match &placed.document {
+            Document::Hierarchy(_) | Document::Contract(_) => (false, placed.document.name()),
+            document => (true, document.part_of().map_or(document.name(), |(catalogue, _)| catalogue.as_str())),
+        };
+        by_subject.entry((subject.0, subject.1.to_owned())).or_default().push(placed);
+    }
+
+    let notes = &mut Notes::default();
+    for mut versions in by_subject.into_values().filter(|versions| versions.len() > 1) {
+        versions.sort_by_key(|placed| placed.document.effective());
+        let (mut customer, mut previous) = (CustomerVersions::default(), None);
+        let (mut plans, mut shared, mut part_keys) = (Vec::new(), Vec::new(), StatedKeys::default());
+        for SourceDocument { document, keys, .. } in versions {
+            if document.part_of().is_some() {
+                part_keys.0.extend(keys.0.iter().cloned());
+            }
+            match document {
+                Document::Catalogue(catalogue) => {
+                    complete_catalogue(catalogue, keys, previous, notes);
+                    previous = Some(&**catalogue);
+                }
+                Document::Plan(plan) => plans.push(&mut **plan),
+                Document::Shared(terms) => shared.push(&mut **terms),
+                other => drop(customer.complete(other, keys, notes)),
+            }
+        }
+        complete_plans(plans, &part_keys, &[], notes);
+        complete_shared(shared, &part_keys, &[], notes);
+    }
 }

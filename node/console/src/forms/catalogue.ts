@@ -43,7 +43,6 @@ export type Allowance = {
   skus?: string[];
   period?: string;
   per_seat?: boolean;
-  keep_included?: boolean;
 };
 
 export type Plan = {

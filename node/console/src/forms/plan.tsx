@@ -82,7 +82,9 @@ function PlanForm({ catalogue, previous, cycle }: { catalogue: Catalogue; previo
         <FeeTotals before={previous} after={plan} currency={catalogue.currency} />
       </>
     );
-    const [trial_days, notice_days] = [plan.trial_days, plan.notice_days].map((days) => Number(days) || undefined);
+    // A version keeps the keys that it omits, so a cleared field is stated as 0.
+    const days = (key: "trial_days" | "notice_days") => Number(plan[key]) || (previous?.[key] ? 0 : undefined);
+    const [trial_days, notice_days] = [days("trial_days"), days("notice_days")];
     const before = previous ?? { kind: plan.kind, name: plan.name };
     return { text: yamlOf({ ...plan, trial_days, notice_days }), before, etag, notes };
   };
@@ -134,7 +136,7 @@ function PlanForm({ catalogue, previous, cycle }: { catalogue: Catalogue; previo
         <Rows
           noun="Allowance"
           items={allowances}
-          onAdd={() => edit({ allowances: [...allowances, { id: "", units: "", keep_included: true }] })}
+          onAdd={() => edit({ allowances: [...allowances, { id: "", units: "", period: "month" }] })}
           onChange={(items) => edit({ allowances: items })}
         >
           {(allowance, editAllowance) => (
@@ -242,11 +244,6 @@ function AllowanceFields(props: {
         label="Per seat"
         checked={allowance.per_seat}
         onChange={(isPerSeat) => edit({ per_seat: isPerSeat || undefined })}
-      />
-      <CheckField
-        label="Keep earlier usage free after an upgrade"
-        checked={allowance.keep_included}
-        onChange={(isKept) => edit({ keep_included: isKept || undefined })}
       />
     </>
   );

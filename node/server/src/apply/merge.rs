@@ -1,12 +1,16 @@
-//! Turns changes of a catalogue into complete versions, which name the ETag that they were merged with.
+//! Turns the documents of a request into complete versions, which name the ETag that they were merged with.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_files::documents::JOB_DOCUMENTS_MAX;
+use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use reckoner_files::documents::{Document as Typed, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::Document;
 use reckoner_sdk::source::catalogue_history::{CatalogueHistory, Parts};
-use reckoner_shard::base::id::CatalogueName;
+use reckoner_sdk::source::omitted::notes::Notes;
+use reckoner_sdk::source::stated_keys::StatedKeys;
+use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -23,11 +27,15 @@ use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::routing::shard_facts;
 
+/// How many customers of a request are read at the same time.
+const READS_AT_ONCE: usize = 16;
+
 /// The documents of a request that belong to one catalogue.
 #[derive(Default)]
 struct CatalogueChange {
-    versions: Vec<CatalogueDocument>,
+    versions: Vec<(CatalogueDocument, StatedKeys)>,
     parts: Parts,
+    part_keys: StatedKeys,
     /// The position in the request of each document, with its first cycle.
     positions: Vec<(usize, CycleId)>,
 }
@@ -37,12 +45,13 @@ pub(crate) fn changes_catalogue(kind: &str) -> bool {
     ["Catalogue", "Plan", "SharedContract", "TaxRates"].contains(&kind)
 }
 
-/// The complete documents for a request. `month` is the cycle that runs now.
+/// The complete documents for a request, and a sentence for each term that they keep. `month` is the cycle that runs now.
 pub(crate) async fn documents(
     context: &Arc<Context>,
     sent: &[Document],
     month: CycleId,
-) -> Result<Vec<JobDocument>, ApiError> {
+) -> Result<(Vec<JobDocument>, Vec<String>), ApiError> {
+    let notes = Arc::new(Mutex::new(Notes::default()));
     let (mut merged, mut changes) = (Vec::new(), BTreeMap::<CatalogueName, CatalogueChange>::new());
     for (position, document) in sent.iter().enumerate() {
         // A job with too many documents is rejected when it is parsed.
@@ -50,6 +59,7 @@ pub(crate) async fn documents(
             merged.push(JobDocument::new(position, document.clone()));
             continue;
         }
+        let keys = keys_of(document);
         let invalid = |error| Refusal::new(Reason::InvalidDocument, format!("{}: {error}", document.source));
         if document.kind == "Catalogue" {
             let mut parsed = job::parse(vec![document.clone()])?;
@@ -57,34 +67,93 @@ pub(crate) async fn documents(
             let Content::Catalogue(version) = parsed.remove(0).content else { unreachable!("its kind says so") };
             let change = changes.entry(version.name.clone()).or_default();
             change.positions.push((position, version.effective));
-            change.versions.push(version);
+            change.versions.push((version, keys));
         } else if document.kind == "Plan" {
             let plan: PlanDocument = serde_json::from_slice(&document.json).map_err(invalid)?;
             let change = changes.entry(plan.catalogue.clone()).or_default();
             change.positions.push((position, plan.effective.cycle()));
             change.parts.plans.push(plan);
+            change.part_keys.0.extend(keys.0);
         } else {
             let terms: SharedTerms = serde_json::from_slice(&document.json).map_err(invalid)?;
             let change = changes.entry(terms.catalogue.clone()).or_default();
             change.positions.push((position, terms.effective));
             change.parts.shared.push(terms);
+            change.part_keys.0.extend(keys.0);
         }
     }
 
-    for (name, CatalogueChange { mut versions, parts, positions }) in changes {
-        versions.sort_by_key(|version| version.effective);
-        let from = versions.first().map_or(month, |version| version.effective);
+    if sent.len() <= JOB_DOCUMENTS_MAX {
+        let kept = complete_customers(context, sent, &mut merged).await?;
+        *notes.lock() = kept;
+    }
+
+    for (name, CatalogueChange { mut versions, mut parts, part_keys, positions }) in changes {
+        versions.sort_by_key(|(version, _)| version.effective);
+        let (from, notes) = (versions.first().map_or(month, |(version, _)| version.effective), notes.clone());
         let merge = move |history: &mut CatalogueHistory| {
-            versions.into_iter().for_each(|version| history.put_version(version));
+            let notes = &mut *notes.lock();
+            for (mut version, keys) in versions {
+                history.complete(&mut version, &keys, notes);
+                history.put_version(version);
+            }
+            history.complete_parts((&mut parts.plans, &mut parts.shared), &part_keys, notes);
             history.put_parts(parts);
-            Ok(())
+            notes.missing.pop_first().map_or(Ok(()), |detail| Err(Refusal::new(Reason::InvalidDocument, detail)))
         };
         for (effective, version) in edit(context, &name, (from, month), merge).await? {
             let (position, _) = *positions.iter().rfind(|(_, cycle)| *cycle == effective).unwrap_or(&positions[0]);
             merged.push(JobDocument { position: position as u32, source: sent[position].source.clone(), ..version });
         }
     }
-    Ok(merged)
+    let kept = std::mem::take(&mut notes.lock().kept);
+    Ok((merged, kept.into_iter().collect()))
+}
+
+fn keys_of(document: &Document) -> StatedKeys {
+    StatedKeys(document.stated_keys.iter().cloned().collect())
+}
+
+/// Gives the hierarchies and contracts among `documents` the keys that they omit in `sent`.
+pub(crate) async fn complete_customers(
+    context: &Context,
+    sent: &[Document],
+    documents: &mut [JobDocument],
+) -> Result<Notes, ApiError> {
+    let mut by_customer = BTreeMap::<AccountId, Vec<_>>::new();
+    for document in documents {
+        let keys = keys_of(&sent[document.position as usize]);
+        let is_open = !keys.0.is_empty() && !changes_catalogue(&document.kind);
+        // The job rejects a document that cannot be read.
+        let (root, content) = match is_open.then(|| job::content_of(&document.kind, &document.json)) {
+            Some(Ok(Content::Hierarchy(hierarchy))) => (hierarchy.root.clone(), Typed::Hierarchy(hierarchy.into())),
+            Some(Ok(Content::Contract(contract))) => (contract.root.clone(), Typed::Contract(contract.into())),
+            _ => continue,
+        };
+        by_customer.entry(root).or_default().push((content, keys, document));
+    }
+
+    let mut notes = Notes::default();
+    let roots = Vec::from_iter(by_customer.keys().cloned());
+    let mut stored = stream::iter(roots)
+        .map(|root| async move { context.client.customer_versions(&root).await })
+        .buffered(READS_AT_ONCE);
+    for mut of_customer in by_customer.into_values() {
+        let read = stored.next().await.expect("each customer is read");
+        let (mut versions, etag) = read.map_err(ApiError::of_client)?;
+        of_customer.sort_by_key(|(content, ..)| matches!(content, Typed::Contract(_)));
+        let mut is_merged = false;
+        for (content, keys, document) in &mut of_customer {
+            if versions.complete(content, keys, &mut notes) {
+                (document.json, is_merged) = (content.canonical().into(), true);
+            }
+        }
+        // The first document changes the ETag for the others.
+        if is_merged {
+            of_customer[0].2.etags = etag;
+        }
+    }
+    Ok(notes)
 }
 
 /// Edits a catalogue's versions from the cycle before `from`, and returns those that changed, by first cycle. If none

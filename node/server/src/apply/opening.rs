@@ -40,12 +40,17 @@ struct Draft {
 
 impl JobDocument {
     /// A document that replaces any version.
-    pub(crate) fn new(position: usize, Document { kind, json, source }: Document) -> JobDocument {
+    pub(crate) fn new(position: usize, Document { kind, json, source, .. }: Document) -> JobDocument {
         JobDocument { kind, json, source, position: position as u32, etags: String::new() }
     }
 
     pub(crate) fn to_public(&self) -> Document {
-        Document { kind: self.kind.clone(), json: self.json.clone(), source: self.source.clone() }
+        Document {
+            kind: self.kind.clone(),
+            json: self.json.clone(),
+            source: self.source.clone(),
+            ..Document::default()
+        }
     }
 }
 

@@ -132,8 +132,12 @@ async fn each_role_gets_its_calls_and_no_other() {
     let catalogue = r#"{"kind":"Catalogue","name":"c","currency":"USD","effective":"2026-01"}"#;
     let hierarchy =
         r#"{"kind":"Hierarchy","customer":"acme","catalogue":"c","cycles":{"first":"2026-01","close":"manual"}}"#;
-    let document =
-        |(kind, json): (&str, &'static str)| Document { kind: kind.into(), json: json.into(), source: kind.into() };
+    let document = |(kind, json): (&str, &'static str)| Document {
+        kind: kind.into(),
+        json: json.into(),
+        source: kind.into(),
+        ..Document::default()
+    };
     let documents = [("Catalogue", catalogue), ("Hierarchy", hierarchy)].map(document).into();
     cluster.client().apply("acme", documents).await.unwrap();
     assert_eq!(cluster.client().job("acme", Duration::from_secs(60)).await.unwrap().state, "done");

@@ -98,7 +98,7 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     Ok(())
 }
 
-fn needs_upgrade() -> Refusal {
+pub(super) fn needs_upgrade() -> Refusal {
     let detail = "this change needs every node to run this release; finish the upgrade and try again";
     Refusal::new(Reason::InvalidDocument, detail)
 }

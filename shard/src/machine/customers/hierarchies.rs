@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans};
+use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans, needs_upgrade};
 use super::catalogues::check_not_pending;
 use super::reused_ids::check_prepayment_ids;
 use super::roots::Root;
@@ -43,6 +43,10 @@ impl State {
     ) -> Result<Done, Refusal> {
         let document: HierarchyDocument = read_document(bytes, DOCUMENT_BYTES_MAX)?;
         refuse_problems(document.check())?;
+        let records_additions = supports(self.machine, Feature::RecordedAdditions);
+        if !records_additions && document.accounts.iter().any(|account| account.added_by_call) {
+            return Err(needs_upgrade());
+        }
         let slot = slot_of(document.root.as_str());
         self.check_owned(slot)?;
         let stamp = self.stamp;
@@ -82,7 +86,10 @@ impl State {
         let open = row.cycles.open;
         let running = open.max(before.calendar.cycle_at(stamp));
         let free_from = |account: &AccountId| free_from(live, number, account, (stamp, machine));
-        let hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
+        let mut hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
+        if document.partial && records_additions {
+            document.accounts.iter().for_each(|account| hierarchy.mark_added(&account.id, &before));
+        }
         live.data.transfers().check(&hierarchy)?;
         check_paid_ahead(row, &before, &hierarchy)?;
         check_billed_payers(row, &before, &hierarchy)?;

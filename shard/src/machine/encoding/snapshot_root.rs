@@ -146,6 +146,7 @@ pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
                 bounded: account.periods.is_some(),
                 periods: account.periods.iter().flatten().map(period_to_wire).collect(),
                 terms: terms(&account.terms),
+                is_added_by_call: account.is_added_by_call,
             })
             .collect(),
     }
@@ -168,6 +169,7 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
             id: account(&member.id)?,
             periods: member.bounded.then(|| member.periods.iter().map(period_from_wire).collect()),
             terms: member.terms.chunks_exact(3).map(term).collect::<Result<_, _>>()?,
+            is_added_by_call: member.is_added_by_call,
         })
     };
     let currency = Some(hierarchy.currency.as_str()).filter(|code| !code.is_empty());

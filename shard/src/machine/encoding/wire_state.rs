@@ -354,6 +354,8 @@ pub struct Account {
     /// Cycle, payer, group (plus 1; 0 = none) of each term in turn.
     #[prost(uint32, repeated, tag = "4")]
     pub terms: Vec<u32>,
+    #[prost(bool, tag = "5")]
+    pub is_added_by_call: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::transfer_table::{Transfer, TransferState, too_many};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::machine::command::{AccountTransfer, Done, TransferStep};
 use crate::machine::customers::hierarchies::{
     add_members, check_member_room, check_not_plain, free_from, is_done, job_key, known_by_itself_until, remember,
@@ -92,7 +93,7 @@ impl State {
     }
 
     fn begin_membership(&mut self, transfer: &AccountTransfer) -> Result<Done, Refusal> {
-        let stamp = self.stamp;
+        let (stamp, machine) = (self.stamp, self.machine);
         let (live, number) = self.root_mut(&transfer.to)?;
         let row = live.data.roots.row(number);
         if is_done(&row.jobs, &begun(transfer)) {
@@ -106,7 +107,7 @@ impl State {
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         check_no_run(row)?;
-        let taken = take_in(live, number, transfer);
+        let taken = take_in(live, number, transfer, machine);
         let row = live.row_mut(number);
         if let Err(refusal) = taken {
             remember(&mut row.jobs, &refused(transfer));
@@ -158,7 +159,7 @@ impl State {
     }
 }
 
-fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer) -> Result<(), Refusal> {
+fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer, machine: u32) -> Result<(), Refusal> {
     let row = live.data.roots.row(number);
     let mut hierarchy = row.hierarchy.clone();
     let open = row.cycles.open;
@@ -169,6 +170,9 @@ fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer) -> Resu
         transfer.group.as_ref(),
         open,
     )?;
+    if supports(machine, Feature::RecordedAdditions) {
+        Arc::make_mut(&mut hierarchy).mark_added(&transfer.account, &row.hierarchy);
+    }
     if live.data.transfers().is_full() {
         return Err(too_many());
     }

@@ -30,6 +30,13 @@ pub struct PostalRatesDocument {
     index: LazyIndex,
 }
 
+impl PostalRatesDocument {
+    /// A version that keeps all rates of the previous one.
+    pub fn unchanged() -> PostalRatesDocument {
+        PostalRatesDocument { changes_only: true, states: Vec::new(), index: LazyIndex::default() }
+    }
+}
+
 /// The tax rates of one state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prost::Message as _;
 use reckoner_sdk::proto::rpc::changes::Changes;
 use reckoner_sdk::proto::{
@@ -9,15 +10,17 @@ use reckoner_sdk::proto::{
     SetPriceRequest, SubmitRequest,
 };
 use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::pricing::document_price::{ChangeDocument, TierDocument};
+use reckoner_shard::pricing::price_change::{PriceChange, Rates};
 use tonic::{Request, Response, Status};
 
 use super::jobs::{self, Change};
 use super::{account_names, import, texts};
 use crate::api::metering::dry_run;
-use crate::apply::price_change::PriceChange;
-use crate::apply::{merge, opening};
+use crate::apply::upgrade::cluster_version;
+use crate::apply::{merge, opening, price_change};
 use crate::base::error::ApiError;
 use crate::base::internal::JobDocument;
 use crate::gate::caller::{self, Caller};
@@ -67,16 +70,29 @@ pub(super) async fn submit(
     let change = Change::new(job, wait_ms, documents.iter().map(|document| &document.json[..]));
     let changes_catalogue = documents.iter().any(|document| merge::changes_catalogue(&document.kind));
     let _turn = if changes_catalogue { Some(context.job_queue.catalogue_merges.lock().await) } else { None };
-    jobs::commit(context, caller, change, || merge::documents(context, &documents, caller::now(context).cycle())).await
+    let (documents, kept) = (&documents, &Mutex::new(Vec::new()));
+    let prepare = || async move {
+        let (merged, notes) = merge::documents(context, documents, caller::now(context).cycle()).await?;
+        *kept.lock() = notes;
+        Ok(merged)
+    };
+    let mut reply = jobs::commit(context, caller, change, prepare).await?;
+    if reply.state != "refused" {
+        reply.warnings.append(&mut kept.lock());
+    }
+    Ok(reply)
 }
 
 /// A token that may only read can run this, because `diff` does.
 async fn check(context: &Arc<Context>, caller: &Caller, documents: &[Document]) -> Result<CheckReply, ApiError> {
     documents.iter().try_for_each(|document| jobs::check_reach(caller, document))?;
-    let merged = merge::documents(context, documents, caller::now(context).cycle()).await?;
+    let (merged, kept) = merge::documents(context, documents, caller::now(context).cycle()).await?;
     let catalogues =
         merged.iter().filter(|document| document.kind == "Catalogue").map(|document| document.json.clone());
-    Ok(CheckReply { catalogues: catalogues.collect(), warnings: preview(context, caller, merged).await? })
+    Ok(CheckReply {
+        catalogues: catalogues.collect(),
+        warnings: [preview(context, caller, merged).await?, kept].concat(),
+    })
 }
 
 async fn preview(
@@ -97,7 +113,10 @@ async fn set_price(context: &Arc<Context>, caller: &Caller, request: SetPriceReq
     let price = &price_change_in(&request)?;
     let prepare = || async move {
         let (cycles, price) = ((price.change.from.cycle(), caller::now(context).cycle()), price.clone());
-        Ok(Vec::from_iter(merge::edit(context, name, cycles, move |history| price.apply(history)).await?.into_values()))
+        let is_recorded = supports(context.shards.highest_machine(), Feature::RecordedAdditions)
+            || supports(cluster_version(context).await, Feature::RecordedAdditions);
+        let edit = merge::edit(context, name, cycles, move |history| price_change::apply(&price, history, is_recorded));
+        Ok(Vec::from_iter(edit.await?.into_values()))
     };
     if request.dry_run {
         let warnings = preview(context, caller, prepare().await?).await?;
@@ -129,5 +148,5 @@ fn price_change_in(SetPriceRequest { sku, from, rate, tiers, .. }: &SetPriceRequ
         cap: None,
     };
     let change = ChangeDocument { from, rate: given(rate), tiers: tiers.iter().map(tier).collect() };
-    Ok(PriceChange { id: sku.clone(), change, is_by_cycle: cycle.is_some() })
+    Ok(PriceChange { id: sku.clone(), change, is_by_cycle: cycle.is_some(), replaced: Rates::default() })
 }

@@ -30,7 +30,7 @@ pub async fn add(
     let payer = (!request.payer.is_empty()).then(|| wire::account_in(&request.payer)).transpose()?;
     let group = (!request.group.is_empty()).then(|| wire::group_in(&request.group)).transpose()?;
 
-    let row = &AccountDocument { id, payer, group, from: request.from_ns.map(Timestamp), until: None, since: None };
+    let row = &AccountDocument { payer, group, from: request.from_ns.map(Timestamp), ..AccountDocument::new(id) };
 
     // A repeated request runs the job too, because the first one may not have reached the account directory yet.
     let _turn = context.customer_locks.lock(&root).await;

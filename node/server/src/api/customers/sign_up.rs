@@ -11,6 +11,7 @@ use reckoner_sdk::proto::{
     ApplyTextRequest, Hierarchy, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply,
     SignUpVerdict,
 };
+use reckoner_sdk::source::omitted::customer::CustomerVersions;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags;
@@ -187,7 +188,9 @@ async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Resu
     let (before, etags) = hierarchy_of(context, &customer).await?;
     let defaults = before.clone().unwrap_or_else(|| creation::defaults(context));
     texts::on_worker(context, move || {
-        let document = texts::complete(draft.clone(), "Hierarchy", ("customer", &customer), defaults)?;
+        let hierarchy = before.clone().and_then(|stored| serde_json::from_value(stored).ok());
+        let stored = CustomerVersions { hierarchy, contracts: Vec::new() };
+        let document = texts::complete(draft.clone(), ("Hierarchy", ("customer", &customer)), defaults, stored)?;
         Ok(Candidate { customer, draft, document: JobDocument { etags, ..JobDocument::new(0, document) }, before })
     })
     .await

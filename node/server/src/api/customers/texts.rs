@@ -7,6 +7,8 @@ use bytes::Bytes;
 use reckoner_files::documents::{self, Draft, SourceDocument};
 use reckoner_sdk::proto::{Document, MoveAccountRequest};
 use reckoner_sdk::source::finding::{Finding, Source};
+use reckoner_sdk::source::omitted::customer::CustomerVersions;
+use reckoner_sdk::source::omitted::notes::Notes;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
@@ -60,7 +62,7 @@ async fn with_plans(
     findings: Vec<Finding>,
 ) -> Result<TextDocuments, ApiError> {
     documents::join_plans(&mut read);
-    let stated = read.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
+    let stated = read.iter().map(SourceDocument::wire).collect();
     if findings.is_empty() {
         context.client.complete_plans(&mut read, caller::now(context).cycle()).await.map_err(ApiError::of_client)?;
     }
@@ -84,9 +86,17 @@ pub fn draft(name: &str, text: &[u8]) -> Result<Draft, Refusal> {
     Draft::parse(source(name, text)?).map_err(|finding| refusal(&[finding]))
 }
 
-/// A draft with its kind, its name and these other defaults, checked by itself.
-pub fn complete(draft: Draft, kind: &str, name: (&str, &str), defaults: Value) -> Result<Document, Refusal> {
-    Ok(checked(&[read_draft(draft, kind, name, defaults)?], Vec::new())?.remove(0))
+/// A draft with its kind, its name, these other defaults and the `stored` keys that it omits, checked by itself.
+pub fn complete(
+    draft: Draft,
+    (kind, name): (&str, (&str, &str)),
+    defaults: Value,
+    mut stored: CustomerVersions,
+) -> Result<Document, Refusal> {
+    let mut read = read_draft(draft, kind, name, defaults)?;
+    let keys = read.stated_keys();
+    stored.complete(&mut read.document, &keys, &mut Notes::default());
+    Ok(checked(&[read], Vec::new())?.remove(0))
 }
 
 pub(super) fn read_draft(
@@ -148,7 +158,7 @@ pub async fn transfer(
     let source = format!("move of {account}");
     let json = serde_json::to_vec(&AccountTransferDocument { account, from, to, at, payer, group });
     let json = json.map_err(|error| ApiError::invalid(error.to_string()))?.into();
-    Ok(Some(Document { kind: ACCOUNT_MOVE.to_owned(), json, source }))
+    Ok(Some(Document { kind: ACCOUNT_MOVE.to_owned(), json, source, ..Document::default() }))
 }
 
 fn source(name: &str, text: &[u8]) -> Result<Arc<Source>, Refusal> {
@@ -163,7 +173,7 @@ fn checked(read: &[SourceDocument], mut findings: Vec<Finding>) -> Result<Vec<Do
     if !findings.is_empty() {
         return Err(refusal(&findings));
     }
-    Ok(read.iter().map(|own| own.document.wire(&own.source.name)).collect())
+    Ok(read.iter().map(SourceDocument::wire).collect())
 }
 
 /// One line for each finding.

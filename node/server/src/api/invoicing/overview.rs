@@ -12,7 +12,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    BillForm, Document, EffectReply, EffectRequest, EffectRow, Hierarchy, ListAccountsReply, ListAccountsRequest,
+    BillForm, EffectReply, EffectRequest, EffectRow, Hierarchy, ListAccountsReply, ListAccountsRequest,
     OverviewReply, OverviewRequest, OverviewRow,
 };
 use reckoner_sdk::task::Offload;
@@ -27,7 +27,9 @@ use crate::api::customers::accounts::AccountReader;
 use crate::api::customers::texts;
 use crate::api::wire;
 use crate::apply::job::{self, Content};
+use crate::apply::merge;
 use crate::base::error::ApiError;
+use crate::base::internal::JobDocument;
 use crate::gate::caller::Caller;
 use crate::routing::context::Context;
 
@@ -229,11 +231,13 @@ pub async fn proposal_in(context: &Context, text: Bytes) -> Result<Proposal, Api
 }
 
 async fn read_proposal(context: &Context, text: Bytes) -> Result<Proposal, ApiError> {
-    let documents = texts::all(context, text).await?.completed;
+    let sent = texts::all(context, text).await?.completed;
+    let mut documents = Vec::from_iter(sent.iter().enumerate().map(|(at, sent)| JobDocument::new(at, sent.clone())));
+    merge::complete_customers(context, &sent, &mut documents).await?;
     texts::on_worker(context, move || proposal_of(&documents)).await
 }
 
-fn proposal_of(documents: &[Document]) -> Result<Proposal, Refusal> {
+fn proposal_of(documents: &[JobDocument]) -> Result<Proposal, Refusal> {
     let mut proposal = Proposal::default();
     for document in documents {
         match job::content_of(&document.kind, &document.json)

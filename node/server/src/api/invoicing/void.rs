@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use reckoner_sdk::proto::{IssuedReply, VoidRequest};
+use reckoner_sdk::source::omitted::customer::CustomerVersions;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -71,13 +72,12 @@ async fn corrected_contract(
             versions.iter().rfind(|own| own.effective <= cycle).filter(|own| own.until.is_none_or(|end| cycle < end));
         let replaced = replaced.and_then(|own| ContractDocument::from_json(&own.document).ok());
         let defaults = match &replaced {
-            Some(own) => {
-                json!({ "effective": own.effective, "extends": own.extends, "subscriptions": own.subscriptions })
-            }
+            Some(own) => json!({ "effective": own.effective, "subscriptions": own.subscriptions }),
             None => json!({ "effective": cycle }),
         };
         let draft = texts::draft("the contract", &text)?;
-        let mut document = texts::complete(draft, "Contract", ("customer", &customer), defaults)?;
+        let stored = CustomerVersions { hierarchy: None, contracts: Vec::from_iter(replaced.clone()) };
+        let mut document = texts::complete(draft, ("Contract", ("customer", &customer)), defaults, stored)?;
 
         // A repeated request is recognised by the hash of the stored contract, which has the grants.
         if let Some((mut contract, replaced)) = ContractDocument::from_json(&document.json).ok().zip(replaced) {

@@ -57,7 +57,7 @@ async fn no_user_counts_twice_in_the_month_of_the_upgrade() {
     let documents = [catalogue, hierarchy].map(|json| Document {
         kind: json["kind"].as_str().unwrap().to_owned(),
         json: json.to_string().into(),
-        source: String::new(),
+        ..Default::default()
     });
     let client = cluster.client();
     client.apply("set-up", documents.to_vec()).await.unwrap();

@@ -41,7 +41,7 @@ async fn start(nodes: u64) -> LocalCluster {
     let documents = [catalogue, hierarchy].map(|json| Document {
         kind: json["kind"].as_str().unwrap().to_owned(),
         json: json.to_string().into(),
-        source: String::new(),
+        ..Default::default()
     });
     cluster.client().apply("set-up", documents.to_vec()).await.unwrap();
     assert_eq!(cluster.client().job("set-up", PATIENCE).await.unwrap().state, "done");

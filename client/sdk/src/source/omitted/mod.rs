@@ -1,0 +1,7 @@
+//! Fills in the keys that a text omits: from the previous version if that has the same id, and otherwise with defaults.
+//!
+//! The result is written into the document, so the meaning of a stored document never depends on a release's defaults.
+
+pub mod catalogue;
+pub mod customer;
+pub mod notes;

@@ -8,6 +8,5 @@ clauses:
     text: support, business
     percent: "10"
     minimum: "600"
-    prorate: days
     from: 2026-09-16
     exclude: [{ service: AWSMarketplace }]

@@ -128,6 +128,11 @@ fn the_api_pages_lists_and_replays_keyed_requests() {
 }
 
 #[test]
+fn a_new_version_keeps_what_it_omits() {
+    run("test_omitted_keys");
+}
+
+#[test]
 fn the_example_application_lives_through_14_months() {
     run("test_example_app");
 }

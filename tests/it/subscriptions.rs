@@ -1,5 +1,5 @@
 //! What a change of a subscription costs, on a running node: the preview, the refusal of another amount and the bill
-//! agree (BILLING.md decisions 23 and 26).
+//! agree (docs/pricing/rules/plans.md).
 
 use std::sync::Arc;
 use std::time::Duration;

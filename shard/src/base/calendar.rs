@@ -1,4 +1,5 @@
-//! A customer's calendar: its time zone, and the day of the month on which its cycles begin (BILLING.md decision 22).
+//! A customer's calendar: its time zone, and the day of the month on which its cycles begin
+//! (docs/pricing/rules/time.md).
 //!
 //! Everything that is billed lives in *local time*: what the customer's clock shows, kept in a [`Timestamp`] as if it
 //! were UTC. Records and stamps are translated where they come in, so a date in a document is the customer's day.

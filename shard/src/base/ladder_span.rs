@@ -1,5 +1,5 @@
-//! The part of a clause's ladder that one cycle covers (BILLING.md decision 4). What a height of it costs, and whose
-//! ladder it is, is up to others.
+//! The part of a clause's ladder that one cycle covers (docs/pricing/rules/tiers-and-pools.md). What a height of it
+//! costs, and whose ladder it is, is up to others.
 
 /// Two heights, in steps of 10^-12 of a unit or an amount. `to` lies below `from` where more comes back of earlier
 /// cycles than the cycle brings.

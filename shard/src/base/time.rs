@@ -131,8 +131,8 @@ impl FromStr for Timestamp {
     }
 }
 
-/// A billing period of a hierarchy: a calendar month, UTC (BILLING.md section 5), within [`YEARS`]. Kept as its
-/// [`CycleId::ordinal`], so that no other can be made.
+/// A billing period of a hierarchy: a calendar month, UTC (docs/pricing/rules/tiers-and-pools.md), within [`YEARS`].
+/// Kept as its [`CycleId::ordinal`], so that no other can be made.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CycleId(u16);
 

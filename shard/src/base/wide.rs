@@ -95,7 +95,7 @@ pub const fn power_of_ten(exponent: u32) -> i128 {
 
 /// Divides `total` in proportion to `weights` so that the parts sum to `total` exactly: every part is rounded down, and
 /// what is left goes, a step each, to the largest remainders; ties to the earlier weight, so the caller sorts by
-/// account id, then SKU (BILLING.md decision 8). `None` where the weights sum to zero.
+/// account id, then SKU (docs/pricing/rules/rounding.md). `None` where the weights sum to zero.
 pub fn split(total: i128, weights: &[i128]) -> Option<Vec<i128>> {
     let sum: I256 = weights.iter().map(|weight| I256::from(*weight)).sum();
     if sum == I256::ZERO {

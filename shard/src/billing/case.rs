@@ -203,7 +203,7 @@ pub fn data_transfer(share: &str) -> Case {
     Case::new(catalogue).usage(&["b ec2 out us 20000 5", "a s3 out us 10000 4", "a s3 out ap 10000 3"])
 }
 
-/// BILLING.md 1.2: 2,880 hours, 2,160 of them free, 720 * 0.023 = 16.56 -> 12.42 + 4.14.
+/// docs/pricing/rules/consolidated-billing.md: 2,880 hours, 2,160 of them free, 720 * 0.023 = 16.56 -> 12.42 + 4.14.
 pub fn instance_hours() -> Case {
     let catalogue = json!({
         "meters": [{"id": "box", "service": "ec2", "usage_type": "box"}],

@@ -10,7 +10,6 @@ use super::adjustments::returned::ReturnedCharge;
 use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
 use super::clauses::derived::{DerivedLine, derived};
-pub use super::clauses::subjects::narrowest;
 use super::clauses::subjects::subject_of;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};

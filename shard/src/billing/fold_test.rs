@@ -16,7 +16,7 @@ use crate::usage::series::SeriesKey;
 
 #[test]
 fn bob_and_susan_climb_one_ladder() {
-    // BILLING.md 1.1, example 1: 10,240 * 0.17 + 2,048 * 0.13 = 1740.80 + 266.24 = 2007.04.
+    // docs/pricing/rules/consolidated-billing.md: 10,240 * 0.17 + 2,048 * 0.13 = 1740.80 + 266.24 = 2007.04.
     let case = Case::new(transfer(graduated(&[("10240", "0.17"), ("", "0.13")]), "month"))
         .usage(&["b transfer out - 8192", "a transfer out - 4096"]);
     case.check(&[
@@ -37,7 +37,7 @@ fn bob_and_susan_climb_one_ladder() {
 
 #[test]
 fn the_family_total_is_the_same_under_both_attributions() {
-    // BILLING.md 1.1, example 2, and 1.2: 100 + 3920 + 2700 = 6720; by sequence 2120, 2500 and 2100.
+    // docs/pricing/rules/consolidated-billing.md: 100 + 3920 + 2700 = 6720; by sequence 2120, 2500 and 2100.
     let by_account = |case: &Case| {
         let body = &case.fold()[0];
         let mut sums: BTreeMap<String, i128> = BTreeMap::new();
@@ -217,7 +217,7 @@ fn percentages_stack_on_what_is_left() {
     let attribute = json!({"id": "abd", "mechanism": "percent", "kind": "attribute", "percent": "5",
         "scope": {"usage_type": "box"}});
     let case = Case::new(two_services()).usage(&["a ec2 box - 960", "a s3 bytes - 100"]);
-    // BILLING.md 2.4: 5% of 960 = 48.
+    // docs/pricing/rules/discounts.md: 5% of 960 = 48.
     case.clauses(json!([attribute])).check(&[
         "usage a box 1 960 1 960",
         "usage a bytes 1 100 1 100",

@@ -43,8 +43,8 @@ pub struct FoldInput<'a> {
     pub drawn: BTreeMap<BalanceKey, Money>,
     /// The amounts that credit notes of the cycle have returned. Credits and prepayments do not pay them again.
     pub credited: SettledAmounts,
-    /// The bill is made while the cycle still counts: minima and shortfalls wait for the one that closes it (BILLING.md
-    /// decision 16). An estimate is not such a bill.
+    /// The bill is made while the cycle still counts: minima and shortfalls wait for the one that closes it
+    /// (docs/pricing/rules/bills.md). An estimate is not such a bill.
     pub interim: bool,
     /// What fees and levels count up to where that is before the cycle's end: when an interim bill is made.
     pub until: Timestamp,

@@ -1,5 +1,6 @@
 //! Pro forma bills: a billing group's usage, climbed and priced by itself under terms of its own, beside the real bills
-//! and never in their totals (BILLING.md section 2.10). It is the same fold, over a hierarchy that has only the group.
+//! and never in their totals (docs/pricing/rules/consolidated-billing.md). It is the same fold, over a hierarchy that
+//! has only the group.
 
 use super::body::bill::BillBody;
 use super::fold::fold;
@@ -26,7 +27,7 @@ pub fn terms_of<'a>(input: &FoldInput<'a>, group: &GroupName) -> Option<&'a ProF
 }
 
 /// One group's bill. Whoever is in the group when the cycle ends was in it for the whole cycle, which is what a
-/// hierarchy says of a cycle anyway (BILLING.md decision 14).
+/// hierarchy says of a cycle anyway (docs/pricing/rules/consolidated-billing.md).
 pub fn of_group(input: &FoldInput<'_>, own: &ProForma) -> Result<Option<BillBody>, FoldError> {
     let hierarchy = input.hierarchy.of_group(&own.group, &own.account, input.cycle);
     let is_member = |counter: &&Counter<'_>| {

@@ -1,5 +1,5 @@
 //! Keys of balances. What outlives a bill is counted under a key that says of what, for which time and whose, so that
-//! no two clauses, years or payers can share one (BILLING.md decision 19). What bills add to them lives in `billing`.
+//! no two clauses, years or payers can share one (docs/pricing/rules/credits.md). Bills add to them in `billing`.
 
 use std::collections::BTreeMap;
 use std::fmt;

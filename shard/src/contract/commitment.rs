@@ -1,5 +1,5 @@
-//! A spend commitment by contract year: which year a cycle is in, what counts and what is missing (BILLING.md section
-//! 3).
+//! A spend commitment by contract year: which year a cycle is in, what counts and what is missing
+//! (docs/pricing/rules/commitments.md).
 
 use super::document_scope::PercentBase;
 use super::scope::Scope;

@@ -1,4 +1,4 @@
-//! Clauses that begin or end on a day (BILLING.md decision 22).
+//! Clauses that begin or end on a day (docs/pricing/rules/time.md).
 
 use super::compile::Compiler;
 use super::document::Heading;

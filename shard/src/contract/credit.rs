@@ -1,5 +1,5 @@
-//! Fixed amounts off, those with a balance, and the order in which credits are used (BILLING.md decision 17 and section
-//! 1.6). Which charges they meet is the caller's.
+//! Fixed amounts off, those with a balance, and the order in which credits are used (docs/pricing/rules/credits.md).
+//! Which charges they meet is the caller's.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

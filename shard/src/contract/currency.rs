@@ -1,5 +1,5 @@
-//! Bills in another currency than the catalogue's: which rate is in force, and what an exact total comes to (BILLING.md
-//! decision 18). Lines are never converted.
+//! Bills in another currency than the catalogue's: which rate is in force, and what an exact total comes to
+//! (docs/pricing/rules/currency.md). Lines are never converted.
 
 use crate::base::id::{AccountId, ClauseId, Currency};
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};

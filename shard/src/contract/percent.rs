@@ -77,7 +77,7 @@ mod tests {
                 Percent { stage: Stage::AttributePercent, share, base: PercentBase::Remaining, trigger: None };
             assert_eq!(percent.off(base.parse().unwrap()).unwrap().to_string(), expected);
         }
-        // BILLING.md 2.4: 5% of 960.
+        // docs/pricing/rules/discounts.md: 5% of 960.
         check("5", "960", "48");
         check("100", "0.000000000001", "0.000000000001");
         check("0", "960", "0");

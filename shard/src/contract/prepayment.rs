@@ -1,4 +1,4 @@
-//! Charges settled from what was paid in advance, at a discount (BILLING.md section 2.9).
+//! Charges settled from what was paid in advance, at a discount (docs/pricing/rules/credits.md).
 
 use crate::base::id::AccountId;
 use crate::base::money::{Money, RATE_SCALE, Rate};
@@ -70,7 +70,7 @@ mod tests {
             let (settled, drawn) = prepayment.settle(net.parse().unwrap(), left.parse().unwrap(), step, round).unwrap();
             assert_eq!((settled.to_string().as_str(), drawn.to_string().as_str()), expected, "{net} {left}");
         }
-        // BILLING.md 2.9: 90,000 at 10% cover 100,000.
+        // docs/pricing/rules/credits.md: 90,000 at 10% cover 100,000.
         check("100000", "90000", 1, ("100000", "90000"));
         check("100000.01", "90000", 1, ("100000", "90000"));
         check("60000", "90000", 1, ("60000", "54000"));

@@ -1,5 +1,6 @@
-//! Billing groups that are priced by rates of their own, beside the real bills (BILLING.md section 2.10): their rules
-//! and lines as terms that a fold can apply. Which usage is a group's, and its bill, lives in `billing/pro_forma.rs`.
+//! Billing groups that are priced by rates of their own, beside the real bills
+//! (docs/pricing/rules/consolidated-billing.md): their rules and lines as terms that a fold can apply. Which usage is a
+//! group's, and its bill, lives in `billing/pro_forma.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

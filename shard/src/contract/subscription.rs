@@ -1,5 +1,5 @@
-//! Subscriptions: who takes which fee, or which SKU's minimum, from when to when (BILLING.md decision 2). How they are
-//! read lives in `subscribe.rs`, what a fee comes to in `pricing/fee.rs`; the lines are made in
+//! Subscriptions: who takes which fee, or which SKU's minimum, from when to when (docs/pricing/rules/charge-models.md).
+//! How they are read lives in `subscribe.rs`, what a fee comes to in `pricing/fee.rs`; the lines are made in
 //! `billing/plans/fees.rs`.
 
 use super::document::Settle;

@@ -1,4 +1,4 @@
-//! Tax tables: which rate a charge falls under (BILLING.md section 5).
+//! Tax tables: which rate a charge falls under (docs/pricing/rules/tax.md).
 
 use std::ops::Range;
 use std::sync::Arc;

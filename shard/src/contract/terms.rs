@@ -286,7 +286,7 @@ impl Contract {
     }
 
     /// When a subscription counts, in local time: while the contract lasts, and its account belongs to the hierarchy
-    /// (BILLING.md decision 14).
+    /// (docs/pricing/rules/consolidated-billing.md).
     pub fn spans_of(&self, subscription: &Subscription, account: &Account, calendar: &Calendar) -> Vec<Span> {
         let lasts = Span { to: self.until.map(|until| calendar.start(until)), ..Span::ALWAYS };
         let own = subscription.span.written(calendar).and(&lasts);

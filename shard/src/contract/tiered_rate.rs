@@ -1,4 +1,4 @@
-//! Private rates by tier (BILLING.md section 2.3 and decision 13). How tiers meet public ladders is in `steps.rs`.
+//! Private rates by tier (docs/pricing/rules/discounts.md). How tiers meet public ladders is in `steps.rs`.
 
 use super::document_scope::Per;
 use super::steps::Steps;

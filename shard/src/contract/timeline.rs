@@ -1,5 +1,6 @@
 //! The course of a subscription to a plan: which version and how many seats it has when, and how each change was
-//! settled (BILLING.md decision 23). It follows from the contract and the catalogue alone. All times are local days.
+//! settled (docs/pricing/rules/plans.md). It follows from the contract and the catalogue alone. All times are local
+//! days.
 
 use ethnum::I256;
 

@@ -1,5 +1,5 @@
 //! A commitment on usage over several prices: how far it reaches, what is added beyond it and what is missing of it
-//! (BILLING.md decision 2). Which lines count lives in `billing/clauses/stage_commitment.rs`.
+//! (docs/pricing/rules/commitments.md). Which lines count lives in `billing/clauses/stage_commitment.rs`.
 
 use super::document_clause::Measure;
 use super::document_scope::TierModel;

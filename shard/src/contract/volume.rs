@@ -1,4 +1,4 @@
-//! A percentage that grows with what the period brought: what each band takes off (BILLING.md section 2.6).
+//! A percentage that grows with what the period brought: what each band takes off (docs/pricing/rules/discounts.md).
 
 use super::document_clause::Measure;
 use super::document_scope::Per;
@@ -88,7 +88,7 @@ mod tests {
             let found: Vec<String> = banded.iter().map(|banded| banded.off.to_string()).collect();
             assert_eq!(found, expected, "{net} {quantity}");
         }
-        // BILLING.md 2.6: 3% of 120,000; or 2% of 50,000 and 3% of 20,000.
+        // docs/pricing/rules/discounts.md: 3% of 120,000; or 2% of 50,000 and 3% of 20,000.
         check(&volume(Measure::Spend, TierModel::Volume), "120000", "0", &["3600"]);
         check(&volume(Measure::Spend, TierModel::Graduated), "120000", "0", &["0", "1000", "600"]);
         check(&volume(Measure::Spend, TierModel::Volume), "49999.99", "0", &["0"]);

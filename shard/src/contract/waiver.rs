@@ -1,5 +1,5 @@
-//! Usage that makes other usage cheaper: how much it entitles to, and in which order that is given (BILLING.md section
-//! 2.1). Which lots there are is the caller's.
+//! Usage that makes other usage cheaper: how much it entitles to, and in which order that is given
+//! (docs/pricing/rules/discounts.md). Which lots there are is the caller's.
 
 use std::cmp::Ordering;
 

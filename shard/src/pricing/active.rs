@@ -1,5 +1,5 @@
 //! Which part of a period something is taken for, and what of an amount is due for that part: minima and maxima that
-//! are prorated (BILLING.md decision 2). Fees, which have periods of their own, live in `fee.rs`.
+//! are prorated (docs/pricing/rules/charge-models.md). Fees, which have periods of their own, live in `fee.rs`.
 
 use ethnum::I256;
 

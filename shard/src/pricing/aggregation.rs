@@ -1,5 +1,5 @@
-//! What each aggregation allows, in one table (BILLING.md decision 3). How it counts a record is in `machine::record`,
-//! what a cycle of it comes to in `billing::measure`.
+//! What each aggregation allows, in one table (docs/pricing/rules/meters.md). How it counts a record is in
+//! `machine::record`, what a cycle of it comes to in `billing::measure`.
 
 use super::document::{Aggregation, Bucket};
 use crate::base::refusal::{Reason, Refusal};

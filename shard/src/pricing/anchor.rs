@@ -1,4 +1,4 @@
-//! Where weeks, months, quarters and years are counted from (BILLING.md decision 22). All times are local.
+//! Where weeks, months, quarters and years are counted from (docs/pricing/rules/time.md). All times are local.
 
 use super::document_fee::FeePeriod;
 use crate::base::calendar::{Calendar, day_of_month};

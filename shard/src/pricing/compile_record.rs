@@ -1,4 +1,4 @@
-//! Checks what a meter makes of single records, and what prices may pay out (BILLING.md decisions 24 and 25).
+//! Checks what a meter makes of single records, and what prices may pay out (docs/pricing/rules/meters.md).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

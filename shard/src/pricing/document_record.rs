@@ -1,4 +1,4 @@
-//! What a meter makes of each record by itself, before it is counted (BILLING.md decision 24).
+//! What a meter makes of each record by itself, before it is counted (docs/pricing/rules/meters.md).
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Fees: amounts for a part of the calendar, and how much of one is due (BILLING.md decision 2). Who takes a fee, and
-//! from when to when, is a contract's business: `contract/subscription.rs`.
+//! Fees: amounts for a part of the calendar, and how much of one is due (docs/pricing/rules/recurring-fees.md). Who
+//! takes a fee, and from when to when, is a contract's business: `contract/subscription.rs`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The limits that keep every fold inside its integers (BILLING.md decision 8), each with the reason for its number.
+//! The limits that keep every fold inside its integers (docs/pricing/rules/rounding.md), each with the reason for its
+//! number.
 //! They are enforced where documents are checked and usage is pushed, so that no fold can overflow.
 
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};

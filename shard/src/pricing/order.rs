@@ -1,4 +1,5 @@
-//! The stages of a bill by name, and the order that a catalogue or contract may give them (BILLING.md decision 12).
+//! The stages of a bill by name, and the order that a catalogue or contract may give them
+//! (docs/pricing/rules/stages.md).
 //! What a stage does lives in `billing/clauses/stage.rs`.
 
 use serde::{Deserialize, Serialize};
@@ -46,7 +47,8 @@ pub enum Stage {
     Rounding,
 }
 
-/// The default order: rate before quantity waiver before narrow percent before wide percent (BILLING.md section 2).
+/// The default order: rate before quantity waiver before narrow percent before wide percent
+/// (docs/pricing/rules/stages.md).
 pub const DEFAULT_ORDER: [Stage; 16] = [
     Stage::Usage,
     Stage::PrivateRates,

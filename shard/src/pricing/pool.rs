@@ -1,4 +1,5 @@
-//! Which counters climb one ladder together: the keys that split a pool, and free pools (BILLING.md decision 4).
+//! Which counters climb one ladder together: the keys that split a pool, and free pools
+//! (docs/pricing/rules/tiers-and-pools.md).
 //! The ladder's arithmetic lives in `rate.rs`, the division among accounts in `billing/rating/attribute.rs`.
 
 use std::fmt;

@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn volume_charges_all_units_at_the_reached_tier() {
-        // BILLING.md 2.3: the same ladder gives 1200 graduated and 1080 volume.
+        // docs/pricing/rules/discounts.md: the same ladder gives 1200 graduated and 1080 volume.
         let tiers: &[(Option<&str>, &str, &str)] = &[(Some("1000"), "0.6", "0"), (None, "0.54", "0")];
         check(&ladder(Model::Volume, TierBound::Upper, tiers), &[("2000", "1080", &[1]), ("1000", "600", &[0])]);
         check(&ladder(Model::Volume, TierBound::Lower, tiers), &[("999", "599.4", &[0]), ("1000", "540", &[1])]);

@@ -1,4 +1,4 @@
-//! Where and how a catalogue rounds money (BILLING.md decision 8).
+//! Where and how a catalogue rounds money (docs/pricing/rules/rounding.md).
 
 use ethnum::I256;
 

@@ -1,5 +1,5 @@
-//! Records that are spread over their time (BILLING.md decision 10): where one is cut, and what each part has. Which
-//! counter a part is added to is the machine's matter.
+//! Records that are spread over their time (docs/pricing/rules/time.md): where one is cut, and what each part has.
+//! Which counter a part is added to is the machine's matter.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! All bills of a contract year come to what its usage costs at once (BILLING.md decision 4), whatever months it was of
-//! and in whatever order it came. Only the lines of the bills are looked at, and the ladder is climbed once, from the
-//! ground up.
+//! All bills of a contract year come to what its usage costs at once (docs/pricing/rules/annual-tiers.md), whatever
+//! months it was of and in whatever order it came. Only the lines of the bills are looked at, and the ladder is climbed
+//! once, from the ground up.
 
 use std::collections::BTreeMap;
 

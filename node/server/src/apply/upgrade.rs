@@ -1,6 +1,6 @@
 //! Finds the newest machine version that every node of the cluster supports.
 
-use reckoner_shard::base::rules::{FIRST_MACHINE, machine_from_wire};
+use reckoner_shard::base::rules::{FIRST_MACHINE, Feature, machine_from_wire, supports};
 
 use crate::peers::calls;
 use crate::routing::context::Context;
@@ -13,6 +13,11 @@ pub(crate) async fn is_behind(context: &Context, machine: u32) -> bool {
 /// The newest machine version that every node is known to support.
 pub(crate) async fn cluster_version(context: &Context) -> u32 {
     survey(context).await.certain.unwrap_or(FIRST_MACHINE)
+}
+
+/// Whether every node supports a feature. The nodes are asked only if no shard of this node has it yet.
+pub(crate) async fn is_supported(context: &Context, feature: Feature) -> bool {
+    supports(context.shards.highest_machine(), feature) || supports(cluster_version(context).await, feature)
 }
 
 /// The nodes' answers about machine versions.

@@ -1,6 +1,6 @@
 //! What comes back of an earlier bill comes back as it was paid: with the taxes of then, and at the exchange rate of
-//! then (BILLING.md decisions 2 and 18). Balances beside that of the charge remember them, since neither the contract
-//! nor the price list of then is there any more.
+//! then (docs/pricing/rules/proration-credits.md). Balances beside that of the charge remember them, since neither the
+//! contract nor the price list of then is there any more.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! How charges were paid of which a part may come back with a later bill: fees in advance, and pools of a contract
 //! year. Balances remember what discounts left of them, in money and by each credit and prepayment, so that what comes
-//! back is what was paid (BILLING.md decisions 2 and 4). `return_stage.rs` gives it back.
+//! back is what was paid (docs/pricing/rules/charge-models.md). `return_stage.rs` gives it back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! The taxes that refunds have paid back, where they are not those of the fee that the refunds count for: after a
-//! switch of plan or a new price, the fee before may have had others (BILLING.md decision 16). When the fee comes back,
-//! what is kept of it is kept with the taxes of the refunds, so that no tax is paid back twice.
+//! switch of plan or a new price, the fee before may have had others (docs/pricing/rules/credit-notes.md). When the fee
+//! comes back, what is kept of it is kept with the taxes of the refunds, so that no tax is paid back twice.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! What clauses of a contract year have counted of earlier charges. A charge that comes back leaves commitments and
-//! ladders of spend as it entered them, whatever was paid for it (BILLING.md decision 4). `payments.rs` notes tallies.
+//! ladders of spend as it entered them, whatever was paid for it (docs/pricing/rules/tiers-and-pools.md). `payments.rs`
+//! notes tallies.
 
 use std::collections::BTreeMap;
 

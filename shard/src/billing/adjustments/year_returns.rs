@@ -1,6 +1,6 @@
 //! What a pool of a contract year gives back of what earlier cycles were charged: their units cost less once the year
-//! has come to another tier, and its minimum once the year goes on (BILLING.md decision 4). It is a share of what was
-//! paid for them, so that discounts, taxes and refunds of then count; `return_stage.rs` gives it back.
+//! has come to another tier, and its minimum once the year goes on (docs/pricing/rules/annual-tiers.md). It is a share
+//! of what was paid for them, so that discounts, taxes and refunds of then count; `return_stage.rs` gives it back.
 
 use std::collections::BTreeMap;
 

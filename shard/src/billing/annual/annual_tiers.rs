@@ -1,6 +1,6 @@
-//! Pools of a price that last a contract year (BILLING.md decision 4): the ladder, the free units, the minimum and the
-//! maximum go on from month to month, by balances that say what the earlier months have brought. So the bills of a
-//! year come to what its usage costs, however late some of it came.
+//! Pools of a price that last a contract year (docs/pricing/rules/annual-tiers.md): the ladder, the free units, the
+//! minimum and the maximum go on from month to month, by balances that say what the earlier months have brought. So the
+//! bills of a year come to what its usage costs, however late some of it came.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What a pool's contract year costs up to one of its months (BILLING.md decision 4). It follows from the units that
-//! each price list has priced by then and from nothing else.
+//! What a pool's contract year costs up to one of its months (docs/pricing/rules/annual-tiers.md). It follows from the
+//! units that each price list has priced by then and from nothing else.
 
 use crate::base::money::Money;
 use crate::pricing::catalogue::Price;

@@ -1,6 +1,6 @@
-//! How far the earlier months of a contract year have come on its ladders (BILLING.md decision 4). A fold never looks
-//! at later months: where it changes what they stand on, they are corrected after it (`Cycles::dependents`). What
-//! climbs the ladders is in `annual_tiers.rs`.
+//! How far the earlier months of a contract year have come on its ladders (docs/pricing/rules/annual-tiers.md). A fold
+//! never looks at later months: where it changes what they stand on, they are corrected after it
+//! (`Cycles::dependents`). What climbs the ladders is in `annual_tiers.rs`.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! What the earlier cycles of a contract year were billed by. Under a volume price all months are at the tier that the
-//! year has reached, each at its own list's rate; so it matters by which list they were priced (BILLING.md decision 4).
+//! year has reached, each at its own list's rate; so it matters by which list they were priced
+//! (docs/pricing/rules/annual-tiers.md).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! What a clause's yearly ladder charges or gives back because spend of other cycles left it (BILLING.md decision 4).
+//! What a clause's yearly ladder charges or gives back because spend of other cycles left it
+//! (docs/pricing/rules/annual-tiers.md).
 //! That difference is a part of what usage costs, so later percentages, ladders and commitments count it like usage.
 
 use crate::base::money::{Money, Rate};

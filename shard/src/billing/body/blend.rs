@@ -1,5 +1,6 @@
-//! Subtotals of a bill, and blended rates: a family's cost of a SKU over its quantity (BILLING.md section 1.2). For
-//! display only; nothing is charged from here, so none of it is stored.
+//! Subtotals of a bill, and blended rates: a family's cost of a SKU over its quantity
+//! (docs/pricing/rules/consolidated-billing.md). For display only; nothing is charged from here, so none of it is
+//! stored.
 
 use std::collections::BTreeMap;
 
@@ -122,7 +123,7 @@ mod tests {
             let found: Vec<(&str, &str)> = found.iter().map(|(id, amount)| (id.as_str(), amount.as_str())).collect();
             assert_eq!(found, accounts);
         }
-        // BILLING.md 1.2: 16.56 / 2880 h = 0.00575 -> 12.42 + 4.14.
+        // docs/pricing/rules/consolidated-billing.md: 16.56 / 2880 h = 0.00575 -> 12.42 + 4.14.
         check(&instance_hours(), "box", "0.00575", &[("a", "12.42"), ("b", "4.14")]);
         // 6720 / 95000 = 0.07073684210526..; a and c have 30/95 of 6720, b 35/95: remainders .74, .53 and .74, so that
         // the two odd steps go to a and c.

@@ -331,7 +331,8 @@ pub struct UnpricedUsage {
     pub reason: u32,
 }
 
-/// What stages are called: the numbers are those of BILLING.md section 2; what it has no number for comes from 15 on.
+/// What stages are called: the numbers are those of docs/pricing/rules/stages.md; what it has no number for comes from
+/// 15 on.
 #[inline]
 pub fn stage_number(stage: Stage) -> u32 {
     match stage {

@@ -1,5 +1,6 @@
-//! Keeps a credit or a prepayment from being overdrawn where its clause is not in force (BILLING.md decision 2). That
-//! would happen where a part of a charge has come back to it and was used, and a correction then gives less back.
+//! Keeps a credit or a prepayment from being overdrawn where its clause is not in force
+//! (docs/pricing/rules/charge-models.md). That would happen where a part of a charge has come back to it and was used,
+//! and a correction then gives less back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Keeps a prepayment from paying with money that a credit note has returned (BILLING.md decision 16).
+//! Keeps a prepayment from paying with money that a credit note has returned (docs/pricing/rules/credit-notes.md).
 //!
 //! A credit note can refund usage that the prepayment has paid for. If a correction reverses that usage, its cost does
 //! not become spendable. It pays only for usage that a further correction adds to the same cycle. A **refill**, the

@@ -1,4 +1,4 @@
-//! Taxes: those that are added to what was charged, and those that prices have in them (BILLING.md decision 25).
+//! Taxes: those that are added to what was charged, and those that prices have in them (docs/pricing/rules/tax.md).
 
 use std::cmp::Ordering;
 use std::ops::Range;

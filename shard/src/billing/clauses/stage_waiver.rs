@@ -178,7 +178,7 @@ impl Terms<'_> {
         }
     }
 
-    /// Takes the waived units off: of each payer the whole first, then its parts (BILLING.md decision 8).
+    /// Takes the waived units off: of each payer the whole first, then its parts (docs/pricing/rules/rounding.md).
     fn waive(
         &self,
         clause: &Clause,

@@ -1,7 +1,7 @@
-//! Bills of a cycle besides those of its close (BILLING.md decisions 11 and 16, sections 2.11 and 3): interim bills
-//! while the cycle counts, corrections of what came late once it is archived, purchases, shortfalls and refunds. A
-//! *billing run* fixes what is known at one entry; its bills are the difference to all earlier bills of the cycle, or a
-//! choice of it, and are numbered like any other. Refunds alone are no part of what a cycle's bills sum to.
+//! Bills of a cycle besides those of its close (docs/pricing/rules/bills.md): interim bills while the cycle counts,
+//! corrections of what came late once it is archived, purchases, shortfalls and refunds. A *billing run* fixes what is
+//! known at one entry; its bills are the difference to all earlier bills of the cycle, or a choice of it, and are
+//! numbered like any other. Refunds alone are no part of what a cycle's bills sum to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Purchases out of a fold (BILLING.md section 2.11): what was bought, alone, before the rest of the cycle is billed.
+//! Purchases out of a fold (docs/pricing/rules/bills.md): what was bought, alone, before the rest of the cycle is
+//! billed.
 //! Nothing but taxes touches a prepayment, so it has them at once. What discounts, credits and taxes make of a fee
 //! comes with a later bill of the cycle, which is the difference to this one.
 

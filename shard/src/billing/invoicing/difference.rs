@@ -1,6 +1,6 @@
 //! A further bill of a cycle that has bills already: the fold over all usage known now, less what the earlier bills
-//! booked, line by line (BILLING.md decision 16). The rounding line is taken the same way, so that a cycle's bills sum
-//! to the one bill that would have been made at once. What refunds have paid back already is not paid back again.
+//! booked, line by line (docs/pricing/rules/bills.md). The rounding line is taken the same way, so that a cycle's bills
+//! sum to the one bill that would have been made at once. What refunds have paid back already is not paid back again.
 
 use std::collections::BTreeMap;
 

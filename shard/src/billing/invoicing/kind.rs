@@ -1,5 +1,5 @@
-//! The kinds of bills (BILLING.md section 2.11 and decision 16): what makes a bill, and what of a fold is on it. How
-//! runs come to be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
+//! The kinds of bills (docs/pricing/rules/bills.md): what makes a bill, and what of a fold is on it. How runs come to
+//! be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
 
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;

@@ -1,4 +1,4 @@
-//! The discounts of a subscription to a plan as clauses of one cycle (BILLING.md decision 23).
+//! The discounts of a subscription to a plan as clauses of one cycle (docs/pricing/rules/plans.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 

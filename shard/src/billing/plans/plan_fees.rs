@@ -1,5 +1,5 @@
 //! The fees of a subscription to a plan as subscriptions of their own, each for as long as it stays the same
-//! (BILLING.md decision 23).
+//! (docs/pricing/rules/plans.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Bills a plan's advance fees on their day, with their discounts, credits and taxes (BILLING.md decision 26).
+//! Bills a plan's advance fees on their day, with their discounts, credits and taxes (docs/pricing/rules/bills.md).
 
 use super::advance_terms::advance_terms;
 use super::plan_terms::expand;

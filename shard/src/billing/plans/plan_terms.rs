@@ -1,6 +1,6 @@
-//! What subscriptions to plans come to in one cycle (BILLING.md decision 23). Their fees become subscriptions and their
-//! discounts clauses, which the fold takes like any other. Beside them stand whose usage a plan prices when, and the
-//! grants of its allowances.
+//! What subscriptions to plans come to in one cycle (docs/pricing/rules/plans.md). Their fees become subscriptions and
+//! their discounts clauses, which the fold takes like any other. Beside them stand whose usage a plan prices when, and
+//! the grants of its allowances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

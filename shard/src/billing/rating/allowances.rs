@@ -1,5 +1,5 @@
-//! Series use the grants of allowances, behind the catalogue's free pools and before their ladders (BILLING.md
-//! decision 23). What is granted is up to `grants.rs`.
+//! Series use the grants of allowances, behind the catalogue's free pools and before their ladders
+//! (docs/pricing/rules/plans.md). What is granted is up to `grants.rs`.
 
 use super::usage_stage::{Draw, Members, UsageStage};
 use crate::base::money::{Money, Quantity};

@@ -1,6 +1,6 @@
-//! A shared quantity or amount divided over those who used it (BILLING.md sections 1.2 and 5): pro rata by largest
-//! remainder, or by sequence, where lots fill a ladder in order of time. Only integers here; what they measure, and who
-//! is who, is the caller's.
+//! A shared quantity or amount divided over those who used it (docs/pricing/rules/consolidated-billing.md): pro rata by
+//! largest remainder, or by sequence, where lots fill a ladder in order of time. Only integers here; what they measure,
+//! and who is who, is the caller's.
 
 use std::cmp::Reverse;
 

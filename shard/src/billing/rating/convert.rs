@@ -1,5 +1,6 @@
 //! Counters become priced units: a pool's total is divided once and, if asked, rounded; the members get parts of it by
-//! largest remainder (BILLING.md decision 6). Where a price begins anew each day or hour, each of them is a pool.
+//! largest remainder (docs/pricing/rules/tiers-and-pools.md). Where a price begins anew each day or hour, each of them
+//! is a pool.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What the series of a pool come to together, by their meter's aggregation (BILLING.md decision 3): a sum, the highest
-//! bucket of the sum, a percentile of it. Still in the meter's unit; `convert.rs` makes priced units of it.
+//! What the series of a pool come to together, by their meter's aggregation (docs/pricing/rules/meters.md): a sum, the
+//! highest bucket of the sum, a percentile of it. Still in the meter's unit; `convert.rs` makes priced units of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,5 +1,5 @@
 //! A price that changes within the cycle: what was used while each of its ladders held is a part of the pool, and the
-//! pool goes on from part to part (BILLING.md decision 10). What a part costs is `pricing/rate.rs`'s matter.
+//! pool goes on from part to part (docs/pricing/rules/versions.md). What a part costs is `pricing/rate.rs`'s matter.
 
 use super::measure::Window;
 use super::usage_stage::{Members, UsageStage, sum};

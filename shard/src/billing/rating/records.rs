@@ -1,5 +1,6 @@
 //! A percentage that looks at records one by one: free ones first, in order of time, then the share of each with its
-//! fixed part, minimum and maximum (BILLING.md decision 2). A series' records are summed exactly and rounded once.
+//! fixed part, minimum and maximum (docs/pricing/rules/charge-models.md). A series' records are summed exactly and
+//! rounded once.
 
 use ethnum::I256;
 

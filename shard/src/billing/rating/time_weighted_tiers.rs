@@ -1,6 +1,6 @@
 //! A prorated ladder: the pool's level climbs it at every instant, and each unit pays its slice's rate for the share of
-//! the cycle in which it was there (BILLING.md decision 2). What a slice costs is `apply_tiers.rs`'s and the ladder's
-//! own matter.
+//! the cycle in which it was there (docs/pricing/rules/charge-models.md). What a slice costs is `apply_tiers.rs`'s and
+//! the ladder's own matter.
 
 use std::collections::BTreeMap;
 

@@ -142,7 +142,7 @@ pub struct ChargeContext<'a> {
     pub rules: Rules,
     /// As they were before the cycle.
     pub balances: &'a BTreeMap<BalanceKey, Money>,
-    /// Of a cycle that goes on: then no minimum is due yet (decision 16).
+    /// Of a cycle that goes on: then no minimum is due yet (docs/pricing/rules/bills.md).
     pub interim: bool,
     /// When series of prices whose limits are prorated are subscribed to, by their places.
     pub spans: &'a BTreeMap<usize, Vec<Span>>,

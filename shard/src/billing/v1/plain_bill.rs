@@ -272,7 +272,7 @@ impl PlainDraft {
     }
 }
 
-/// A counter in the priced unit (BILLING.md decision 6). `None` on overflow.
+/// A counter in the priced unit (docs/pricing/rules/tiers-and-pools.md). `None` on overflow.
 fn converted(value: i128, scale: u32, convert: Convert, hours: i128) -> Option<Quantity> {
     if convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
         return product(value, power_of_ten(SCALE - scale)).map(Quantity);

@@ -1,4 +1,4 @@
-//! Checks a contract version against the subscriptions and grants that it follows (BILLING.md decision 23).
+//! Checks a contract version against the subscriptions and grants that it follows (docs/pricing/rules/plans.md).
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! What a correction is told of the cycles after its own: what they drew of each balance, and how large the balance was
-//! by then, for they use a top-up before what the corrected cycle had left (BILLING.md decision 11).
+//! by then, for they use a top-up before what the corrected cycle had left (docs/pricing/rules/corrections.md).
 
 use std::collections::BTreeMap;
 

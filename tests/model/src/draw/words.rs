@@ -13,7 +13,7 @@ pub const CLASSES: &[&str] = &["cold", "hot"];
 
 /// Billing groups of every drawn hierarchy.
 pub const GROUPS: &[&str] = &["blue", "green"];
-/// Every way to round (BILLING.md decision 8).
+/// Every way to round (docs/pricing/rules/rounding.md).
 pub const ROUNDING: &[&str] = &["half_up", "half_even", "up", "down", "ceil", "floor"];
 
 /// True `percent` times of a hundred.

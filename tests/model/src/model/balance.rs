@@ -1,5 +1,5 @@
-//! The names of lasting balances (decision 19): what is counted, of which clause, subscription or price, for which
-//! time, and whose it is. Drawn names have no slashes.
+//! The names of lasting balances (docs/pricing/rules/credits.md): what is counted, of which clause, subscription or
+//! price, for which time, and whose it is. Drawn names have no slashes.
 
 use super::calendar::{Cycle, DAY, cycle_name, day, instant};
 

@@ -1,5 +1,5 @@
 //! What one pool costs under its price: free units, its ladder or those that follow each other, parts per record,
-//! minimum and maximum (decisions 2, 6, 7, 9 and 10).
+//! minimum and maximum (docs/pricing/rules/minimums.md).
 
 use std::ops::Range;
 
@@ -84,7 +84,8 @@ fn versions(price: &Value, span: Span) -> Vec<(Range<i64>, Value)> {
     versions
 }
 
-/// A percentage that looks at records one by one, in order of time, then id: free ones first (decision 2).
+/// A percentage that looks at records one by one, in order of time, then id: free ones first
+/// (docs/pricing/rules/minimums.md).
 pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Vec<Line>) {
     let rule = &price["records"];
     let mut records: Vec<(i64, String, usize, Exact)> = Vec::new();

@@ -1,4 +1,4 @@
-//! The contract's stages in their order, and in each its clauses (section 2, decisions 12 and 13). What a clause does
+//! The contract's stages in their order, and in each its clauses (docs/pricing/rules/stages.md). What a clause does
 //! lives in `clauses/`, a mechanism a file.
 
 use serde_json::Value;

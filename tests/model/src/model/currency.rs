@@ -1,4 +1,5 @@
-//! Bills in another currency than the price list's (decision 18): which clause and rate, and what a total comes to.
+//! Bills in another currency than the price list's (docs/pricing/rules/currency.md): which clause and rate, and what a
+//! total comes to.
 
 use serde_json::Value;
 

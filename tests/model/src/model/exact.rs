@@ -44,14 +44,14 @@ pub fn ten_to(exponent: i32) -> Exact {
     if exponent < 0 { whole(1) / power } else { power }
 }
 
-/// Half up at `decimals`, ties away from zero, also below zero (decision 8).
+/// Half up at `decimals`, ties away from zero, also below zero (docs/pricing/rules/rounding.md).
 pub fn rounded(value: &Exact, decimals: i32) -> Exact {
     let scaled = (value * ten_to(decimals)).abs();
     let steps = Exact::from((scaled + ratio(1, 2)).floor()) / ten_to(decimals);
     if value.is_negative() { -steps } else { steps }
 }
 
-/// To a multiple of 10^-`decimals`, by one of the modes of decision 8. Panics on any other word.
+/// To a multiple of 10^-`decimals`, by one of the modes of docs/pricing/rules/rounding.md. Panics on any other word.
 pub fn rounded_by(value: &Exact, decimals: i32, mode: &str) -> Exact {
     let scaled = value * ten_to(decimals);
     let (floor, ceil) = (Exact::from(scaled.floor()), Exact::from(scaled.ceil()));
@@ -74,7 +74,8 @@ pub fn rounded_by(value: &Exact, decimals: i32, mode: &str) -> Exact {
 }
 
 /// Divides `total`, a multiple of 10^-`decimals`, by weights: parts rounded down, what is left goes a step each to the
-/// largest remainders, ties to the earlier part (decision 8). Nothing where the weights sum to zero.
+/// largest remainders, ties to the earlier part (docs/pricing/rules/rounding.md). Nothing where the weights sum to
+/// zero.
 pub fn divided(total: &Exact, weights: &[Exact], decimals: i32) -> Option<Vec<Exact>> {
     // In whole steps: weights are decimals, and proportions do not change when all are multiplied alike.
     let steps_of = |value: &Exact| (value.numerator() * IBig::from(10).pow(24)) / value.denominator();

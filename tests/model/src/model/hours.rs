@@ -1,6 +1,6 @@
-//! Named hours and weekdays of selectors (decision 10): a series whose meter keeps hours is divided over the SKUs that
-//! name them, corrections taken off before. Whose hours they are is said by an offset, or by a zone of the catalogue,
-//! which lists when its clocks are set to what.
+//! Named hours and weekdays of selectors (docs/pricing/rules/time.md): a series whose meter keeps hours is divided over
+//! the SKUs that name them, corrections taken off before. Whose hours they are is said by an offset, or by a zone of
+//! the catalogue, which lists when its clocks are set to what.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a quantity costs under a price: its slices (decisions 2, 5 and 8).
+//! What a quantity costs under a price: its slices (docs/pricing/rules/charge-models.md).
 
 use serde_json::{Value, json};
 
@@ -69,7 +69,8 @@ pub fn ladder(price: &Value, quantity: &Exact, reached: Option<usize>) -> Vec<Sl
     slices
 }
 
-/// What a pool of `whole` units pays for those from `begin` to `end`, used while this ladder held (decision 10).
+/// What a pool of `whole` units pays for those from `begin` to `end`, used while this ladder held
+/// (docs/pricing/rules/time.md).
 pub fn ladder_part(price: &Value, begin: &Exact, end: &Exact, whole: &Exact) -> Vec<Slice> {
     match text(&price["model"], "per_unit") {
         // The ladder at its end less the ladder at its start.
@@ -109,8 +110,8 @@ pub fn ladder_part(price: &Value, begin: &Exact, end: &Exact, whole: &Exact) -> 
 }
 
 /// A level walks the ladder: each unit pays its slice's rate for the share of the cycle in which it was there, each
-/// tier that the peak reached its flat part in full (decision 2). `stretches`: units from one height of the ladder to
-/// another, and the nanoseconds for which they were there.
+/// tier that the peak reached its flat part in full (docs/pricing/rules/charge-models.md). `stretches`: units from one
+/// height of the ladder to another, and the nanoseconds for which they were there.
 pub fn time_weighted_tiers(price: &Value, stretches: &[(Exact, Exact, Exact)], hours: i64, sku: &Value) -> Vec<Slice> {
     let convert = &sku["convert"];
     let by_hours = if convert["by_hours_of_cycle"] == true { whole(hours.into()) } else { whole(1) };

@@ -380,8 +380,8 @@ impl Root {
         whole.bills(cycle)
     }
 
-    /// What a bill that is made `at` an instant, while the cycle counts, comes to: minima wait for the close (decision
-    /// 16).
+    /// What a bill that is made `at` an instant, while the cycle counts, comes to: minima wait for the close
+    /// (docs/pricing/rules/bills.md).
     pub fn early_bills(&self, cycle: Cycle, at: i64) -> Bills {
         let mut early = self.clone();
         for (_, catalogue) in &mut early.catalogues {

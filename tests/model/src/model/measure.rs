@@ -1,4 +1,4 @@
-//! What a series comes to by its meter's aggregation (decision 3): from records, not from counters.
+//! What a series comes to by its meter's aggregation (docs/pricing/rules/meters.md): from records, not from counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! What comes back of an earlier bill comes back with the taxes of then and at the exchange rate of then (decisions 2
-//! and 18). Each is a balance beside that of the charge: what a million comes to.
+//! What comes back of an earlier bill comes back with the taxes of then and at the exchange rate of then
+//! (docs/pricing/rules/proration-credits.md). Each is a balance beside that of the charge: what a million comes to.
 
 use std::collections::BTreeMap;
 

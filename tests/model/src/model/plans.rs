@@ -1,4 +1,4 @@
-//! One customer on plans, a day at a time (BILLING.md decisions 22 to 24). Where the engine has spans and shares of
+//! One customer on plans, a day at a time (docs/pricing/rules/time.md). Where the engine has spans and shares of
 //! periods, the model writes down what each single day costs and brings.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! Who shares a ladder or free units, in which unit, and how what is shared is divided (decisions 4, 6 and 9).
+//! Who shares a ladder or free units, in which unit, and how what is shared is divided
+//! (docs/pricing/rules/tiers-and-pools.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -60,8 +61,8 @@ pub const ALWAYS: Range<i64> = i64::MIN..i64::MAX;
 /// Series that climb one ladder or draw from one free pool, in the order of ties: account, then SKU, then the rest.
 pub type Pool<'a> = Vec<&'a mut PricedUse>;
 
-/// The key of the pool that a series belongs to (decision 4): per payer where no owner is named; a group is one
-/// payer's.
+/// The key of the pool that a series belongs to (docs/pricing/rules/tiers-and-pools.md): per payer where no owner is
+/// named; a group is one payer's.
 pub fn pool_key(used: &PricedUse, split_by: &[&str]) -> Vec<String> {
     let owned = split_by.iter().any(|key| ["account", "group", "payer", "customer"].contains(key));
     let implied = if owned { &[][..] } else { &["payer"][..] };
@@ -181,9 +182,9 @@ pub fn together(members: &[&PricedUse], span: Span) -> Exact {
     }
 }
 
-/// Decision 6: the pool's total is divided once and, if asked, rounded; its members get parts by largest remainder, and
-/// each lot its share of its member's. Members that convert otherwise, or whose meters have another scale, are divided
-/// apart. A pool of a day or an hour has a total of its own.
+/// docs/pricing/rules/tiers-and-pools.md: the pool's total is divided once and, if asked, rounded; its members get
+/// parts by largest remainder, and each lot its share of its member's. Members that convert otherwise, or whose meters
+/// have another scale, are divided apart. A pool of a day or an hour has a total of its own.
 pub fn convert(pool: &mut Pool<'_>, price: &Value, span: Span) {
     for window in windows(pool, price) {
         let mut kinds: BTreeMap<String, Vec<usize>> = BTreeMap::new();

@@ -1,5 +1,5 @@
 //! How the pools of a contract year were paid, cycle by cycle, and what of that comes back once the year costs less
-//! (decision 4).
+//! (docs/pricing/rules/tiers-and-pools.md).
 
 use std::collections::BTreeMap;
 

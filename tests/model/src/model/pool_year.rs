@@ -1,5 +1,5 @@
-//! Pools of prices that last a contract year (decision 4): every month goes on where the one before it ended. So all of
-//! them come to what the year costs at once.
+//! Pools of prices that last a contract year (docs/pricing/rules/annual-tiers.md): every month goes on where the one
+//! before it ended. So all of them come to what the year costs at once.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Billing groups priced by themselves, beside the real bills (section 2.10): the same fold, as if the group were all
-//! there is, with one rule on each account and SKU's public charge and the group's own lines.
+//! Billing groups priced by themselves, beside the real bills (docs/pricing/rules/consolidated-billing.md): the same
+//! fold, as if the group were all there is, with one rule on each account and SKU's public charge and the group's own
+//! lines.
 
 use std::collections::BTreeMap;
 

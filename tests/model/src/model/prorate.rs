@@ -1,5 +1,5 @@
-//! What of an amount for a whole cycle holds where only a part of the cycle counts: limits that are prorated (decision
-//! 2). Fees, which have periods of their own, live in `subscriptions.rs`.
+//! What of an amount for a whole cycle holds where only a part of the cycle counts: limits that are prorated
+//! (docs/pricing/rules/minimums.md). Fees, which have periods of their own, live in `subscriptions.rs`.
 
 use serde_json::Value;
 

@@ -1,5 +1,5 @@
-//! Bills out of the cycle (section 2.11): what was bought by an instant, and the close without the shortfalls that are
-//! bills of their own.
+//! Bills out of the cycle (docs/pricing/rules/bills.md): what was bought by an instant, and the close without the
+//! shortfalls that are bills of their own.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What refunds have paid back of charges that later bills give back by themselves (decision 16): the same money is
-//! never paid back twice.
+//! What refunds have paid back of charges that later bills give back by themselves
+//! (docs/pricing/rules/credit-notes.md): the same money is never paid back twice.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What comes back of charges that other bills had (decisions 2 and 4): fees that were paid in advance, and what pools
-//! of a contract year took back. It comes back as it was paid.
+//! What comes back of charges that other bills had (docs/pricing/rules/proration-credits.md): fees that were paid in
+//! advance, and what pools of a contract year took back. It comes back as it was paid.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! To what and when amounts are rounded (decision 8).
+//! To what and when amounts are rounded (docs/pricing/rules/rounding.md).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Records that are spread over their time (decision 10): where one is cut, and what each part has.
+//! Records that are spread over their time (docs/pricing/rules/time.md): where one is cut, and what each part has.
 
 use std::collections::{BTreeMap, BTreeSet};
 

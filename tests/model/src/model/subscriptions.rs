@@ -1,5 +1,5 @@
-//! What is due from whom a contract subscribes (decisions 2 and 7): fees, and SKUs whose minimum or flat part is due
-//! without usage. What a pool without usage costs lives in `usage.rs`.
+//! What is due from whom a contract subscribes (docs/pricing/rules/charge-models.md): fees, and SKUs whose minimum or
+//! flat part is due without usage. What a pool without usage costs lives in `usage.rs`.
 
 use std::collections::BTreeMap;
 
@@ -297,7 +297,7 @@ pub fn paid_ahead(draft: &mut Draft<'_>, fees: &[FeeLine]) {
     }
 }
 
-/// What payers pay for fees that are billed at once and begin by an instant (section 2.11).
+/// What payers pay for fees that are billed at once and begin by an instant (docs/pricing/rules/bills.md).
 pub fn bought(
     catalogue: &Value,
     contract: &Value,

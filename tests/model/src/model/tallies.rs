@@ -1,5 +1,5 @@
-//! What clauses of a contract year counted of charges that may come back (decision 4). A tally is named
-//! `tally/CHARGE%2FCLAUSE%2FKIND/TIME/PAYER`; that of a pool has `%2Fpool` behind its kind.
+//! What clauses of a contract year counted of charges that may come back (docs/pricing/rules/tiers-and-pools.md). A
+//! tally is named `tally/CHARGE%2FCLAUSE%2FKIND/TIME/PAYER`; that of a pool has `%2Fpool` behind its kind.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The months of a contract year, one after the other (decision 4): each begins where those before it have come, and
-//! costs what the year's ladder costs at its end less what it costs at its beginning.
+//! The months of a contract year, one after the other (docs/pricing/rules/annual-tiers.md): each begins where those
+//! before it have come, and costs what the year's ladder costs at its end less what it costs at its beginning.
 
 use std::collections::BTreeMap;
 

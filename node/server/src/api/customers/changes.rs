@@ -10,7 +10,7 @@ use reckoner_sdk::proto::{
     SetPriceRequest, SubmitRequest,
 };
 use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::rules::{Feature, supports};
+use reckoner_shard::base::rules::Feature;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::pricing::document_price::{ChangeDocument, TierDocument};
 use reckoner_shard::pricing::price_change::{PriceChange, Rates};
@@ -19,8 +19,7 @@ use tonic::{Request, Response, Status};
 use super::jobs::{self, Change};
 use super::{account_names, import, texts};
 use crate::api::metering::dry_run;
-use crate::apply::upgrade::cluster_version;
-use crate::apply::{merge, opening, price_change};
+use crate::apply::{merge, opening, price_change, upgrade};
 use crate::base::error::ApiError;
 use crate::base::internal::JobDocument;
 use crate::gate::caller::{self, Caller};
@@ -113,8 +112,7 @@ async fn set_price(context: &Arc<Context>, caller: &Caller, request: SetPriceReq
     let price = &price_change_in(&request)?;
     let prepare = || async move {
         let (cycles, price) = ((price.change.from.cycle(), caller::now(context).cycle()), price.clone());
-        let is_recorded = supports(context.shards.highest_machine(), Feature::RecordedAdditions)
-            || supports(cluster_version(context).await, Feature::RecordedAdditions);
+        let is_recorded = upgrade::is_supported(context, Feature::RecordedAdditions).await;
         let edit = merge::edit(context, name, cycles, move |history| price_change::apply(&price, history, is_recorded));
         Ok(Vec::from_iter(edit.await?.into_values()))
     };

@@ -12,8 +12,8 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
-    BillForm, EffectReply, EffectRequest, EffectRow, Hierarchy, ListAccountsReply, ListAccountsRequest,
-    OverviewReply, OverviewRequest, OverviewRow,
+    BillForm, EffectReply, EffectRequest, EffectRow, Hierarchy, ListAccountsReply, ListAccountsRequest, OverviewReply,
+    OverviewRequest, OverviewRow,
 };
 use reckoner_sdk::task::Offload;
 use reckoner_sdk::wire::bills::{SHADOW, body_of};

@@ -16,7 +16,7 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::wire::usage::RowVerdicts;
 use reckoner_shard::base::id::{ProducerId, ShardId};
-use reckoner_shard::base::rules::{Feature, supports};
+use reckoner_shard::base::rules::Feature;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::segment::Batch;
@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 use super::{id_lookup, refusals};
 use crate::api::customers::accounts::AccountReader;
 use crate::api::wire;
-use crate::apply::upgrade::cluster_version;
+use crate::apply::upgrade::is_supported;
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller, CallerKind};
 use crate::gate::usage;
@@ -162,8 +162,7 @@ impl Usage for UsageService {
 
     async fn settings(&self, _: Request<UsageSettingsRequest>) -> Result<Response<UsageSettingsReply>, Status> {
         let _ = tokio::time::timeout(SETTINGS_PATIENCE, calls::latest_map(&self.0)).await;
-        let has_producer_history = supports(self.0.shards.highest_machine(), Feature::ProducerHistory)
-            || supports(cluster_version(&self.0).await, Feature::ProducerHistory);
+        let has_producer_history = is_supported(&self.0, Feature::ProducerHistory).await;
         Ok(Response::new(UsageSettingsReply { keeps_properties: properties::are_kept(&self.0), has_producer_history }))
     }
 

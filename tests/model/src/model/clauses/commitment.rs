@@ -1,5 +1,5 @@
-//! A spend commitment by contract year: what a cycle retires of it, and what is missing when the year closes (section
-//! 3).
+//! A spend commitment by contract year: what a cycle retires of it, and what is missing when the year closes
+//! (docs/pricing/rules/commitments.md).
 
 use serde_json::Value;
 

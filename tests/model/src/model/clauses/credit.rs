@@ -1,4 +1,4 @@
-//! An amount with a balance, used up charge by charge (section 1.6, decision 17).
+//! An amount with a balance, used up charge by charge (docs/pricing/rules/credits.md).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The least and the most that a scope comes to in a cycle (decision 2).
+//! The least and the most that a scope comes to in a cycle (docs/pricing/rules/minimums.md).
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! An amount paid in advance that settles charges at a discount until it is used up (section 2.9).
+//! An amount paid in advance that settles charges at a discount until it is used up (docs/pricing/rules/credits.md).
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::model::refunds::of;
 use crate::model::rounding::{SCALE, decimals, is_by_line};
 use crate::model::series::{number, text};
 
-/// What of the amount no bill has charged yet is charged, to a payer (sections 2.9 and 2.11).
+/// What of the amount no bill has charged yet is charged, to a payer (docs/pricing/rules/credits.md).
 pub fn buy(draft: &mut Draft<'_>, clause: &Value) {
     let name = name("purchase", text(&clause["id"], ""));
     let missing = draft.left(&name, number(&clause["amount"], "0"));

@@ -1,5 +1,5 @@
 //! Paid slices at the customer's own rate, where that is not dearer (or may be); never more off than is left. What a
-//! payer's accounts have of one slice is one amount (decision 8).
+//! payer's accounts have of one slice is one amount (docs/pricing/rules/rounding.md).
 
 use std::collections::BTreeMap;
 

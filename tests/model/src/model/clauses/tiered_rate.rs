@@ -1,5 +1,5 @@
-//! Rates of the customer's own by tier, over a pool of the contract's own (section 2.3, decision 13): the pool's tiers
-//! are divided over the public ladders in it, both are cut at each other's bounds, and the lower rate counts.
+//! Rates of the customer's own by tier, over a pool of the contract's own (docs/pricing/rules/discounts.md): the pool's
+//! tiers are divided over the public ladders in it, both are cut at each other's bounds, and the lower rate counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Commitments on usage over several prices (decision 2): up to the commitment at the price, beyond it times a factor,
-//! and what is missing where that is due.
+//! Commitments on usage over several prices (docs/pricing/rules/commitments.md): up to the commitment at the price,
+//! beyond it times a factor, and what is missing where that is due.
 
 use serde_json::Value;
 

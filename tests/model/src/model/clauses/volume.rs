@@ -1,4 +1,4 @@
-//! A percentage that grows with what the period brought (section 2.6).
+//! A percentage that grows with what the period brought (docs/pricing/rules/discounts.md).
 
 use serde_json::Value;
 

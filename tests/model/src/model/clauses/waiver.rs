@@ -1,4 +1,4 @@
-//! Units used of one thing make units of another cheaper (section 2.1).
+//! Units used of one thing make units of another cheaper (docs/pricing/rules/discounts.md).
 
 use std::collections::BTreeMap;
 

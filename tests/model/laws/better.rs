@@ -4,11 +4,11 @@ use rand::seq::IteratorRandom as _;
 use reckoner_model::draw::words::one;
 use serde_json::{Value, json};
 
-use crate::deal::{Deal, cycle, scaled, some_day};
+use crate::deal::{Deal, cycle, is_total, scaled, some_day};
 use crate::{Total, check};
 
 /// Beyond a cliff all spend is cheaper, so a lower spend can cost more. The same holds for a balance beside a
-/// minimum, and for a usage commitment, whose true-up gets no discount.
+/// minimum, and for a commitment, whose true-up gets no discount and counts no other minimum.
 fn without_cliffs(mut deal: Deal) -> Deal {
     let is_of =
         |clause: &Value, mechanisms: [&str; 2]| mechanisms.iter().any(|mechanism| clause["mechanism"] == *mechanism);
@@ -16,7 +16,7 @@ fn without_cliffs(mut deal: Deal) -> Deal {
     deal.clauses.retain(|clause| {
         let is_cliff = clause["trigger"].is_object()
             || clause["model"] == "volume"
-            || clause["mechanism"] == "usage_commitment"
+            || is_of(clause, ["usage_commitment", "commitment"])
             || clause["bands"].is_array() && clause["model"].is_null();
         !(is_cliff || has_floor && is_of(clause, ["credit", "prepayment"]))
     });
@@ -51,7 +51,7 @@ fn a_plan_version_with_a_better_term() {
 fn a_successor_of_a_clause_with_a_better_term() {
     check(Total::NoHigher, |deal, rng| {
         let deal = without_cliffs(deal);
-        let position = (0..deal.clauses.len()).choose(rng)?;
+        let position = (0..deal.clauses.len()).filter(|position| !is_total(&deal.clauses[*position])).choose(rng)?;
         let (keys, factor): (&[&str], _) = match deal.clauses[position]["mechanism"].as_str()? {
             "private_rate" | "minimum" | "maximum" | "percent_fee" | "fee" => {
                 (&["rate", "amount", "percent", "minimum"], "0.9")
@@ -66,7 +66,8 @@ fn a_successor_of_a_clause_with_a_better_term() {
 
 #[test]
 fn a_further_credit() {
-    check(Total::NoHigher, |deal, rng| {
+    check(Total::NoHigher, |mut deal, rng| {
+        deal.clauses.retain(|clause| clause["credits_reduce"].is_null());
         let credit =
             json!({ "mechanism": "credit", "amount": one(rng, &["20", "200"]), "effective": cycle(some_day(rng)) });
         let twin = deal.with_clause(credit);

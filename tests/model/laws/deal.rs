@@ -104,7 +104,9 @@ impl Deal {
             _ if clause["period"] == "contract_year" => {
                 (json!({ "until": cycle(day) }), json!({ "effective": cycle(day), "starts": cycle(START) }))
             }
-            Some("usage_commitment" | "fee") => (json!({ "until": cycle(day) }), json!({ "effective": cycle(day) })),
+            Some("usage_commitment" | "fee" | "custom_line" | "tax" | "currency") => {
+                (json!({ "until": cycle(day) }), json!({ "effective": cycle(day) }))
+            }
             _ => (json!({ "until": day }), json!({ "effective": day })),
         };
         let mut deal = self.clone();
@@ -155,6 +157,12 @@ fn record((id, usage): (usize, &Usage)) -> Result<UsageRecord, String> {
 
 fn read<D: DeserializeOwned>(value: &Value) -> Result<D, String> {
     serde_json::from_str(&value.to_string()).map_err(|error| format!("{error}: {value}"))
+}
+
+/// Whether a clause is a total, which a successor would grant or charge again.
+pub fn is_total(clause: &Value) -> bool {
+    matches!(clause["mechanism"].as_str(), Some("credit" | "prepayment" | "commitment"))
+        || ["lasting", "once", "carry_over"].iter().any(|key| clause[key] == true)
 }
 
 pub fn cycle(day: Date) -> String {

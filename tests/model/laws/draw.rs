@@ -66,13 +66,16 @@ fn price(rng: &mut SmallRng, sku: &str) -> Value {
         json!({ "model": "volume", "tiers": tiers }),
         json!({ "model": "stairstep", "tiers": [{ "up_to": "2000", "flat": "100" }, { "flat": "300" }] }),
         json!({ "model": "package", "package": package, "rate": "40" }),
+        json!({ "model": "percentage", "percent": "7" }),
     ];
     let limit = one(
         rng,
         &[json!({ "minimum": "300" }), json!({ "maximum": "350" }), json!({ "minimum": "100", "maximum": "400" })],
     )
     .clone();
-    let limit = with(rng, 50, limit, [json!({ "prorate_limits": "days" })]);
+    // The file reader writes the default of `prorate_limits` into a document.
+    let limit =
+        with(rng, 30, merged(&limit, json!({ "prorate_limits": "days" })), [json!({ "prorate_limits": "none" })]);
     let price = merged(one(rng, &models), json!({ "id": sku }));
     let price = with(rng, 35, price, [json!({ "free_units": "800" }), limit]);
     let rare = [
@@ -91,6 +94,10 @@ fn plan(rng: &mut SmallRng) -> Value {
     let fee = |id: &str, amount: u32| merged(&timing, json!({ "id": id, "amount": (amount * factor).to_string() }));
     let seat = with(rng, 30, merged(&fee("seat", 15), json!({ "per_seat": true })), [json!({ "free_seats": "1" })]);
     let base = with(rng, 20, fee("base", 90), [json!({ "name": "Base", "service": "platform", "unit": "months" })]);
+    let tiers = json!([{ "up_to": "2", "amount": (20 * factor).to_string() }, { "amount": (10 * factor).to_string() }]);
+    let tiered = json!({ "id": "seat", "per_seat": true, "model": one(rng, &["graduated", "volume"]), "tiers": tiers });
+    let seat = if chance(rng, 25) { merged(&timing, tiered) } else { seat };
+    let base = with(rng, 15, base, [json!({ "prorate": "time" })]);
     let set_up = json!({ "id": "set-up", "amount": "50", "period": "once" });
     let fees = [vec![base], some(rng, seat), some(rng, set_up)].concat();
 
@@ -101,6 +108,7 @@ fn plan(rng: &mut SmallRng) -> Value {
         json!({ "prorate": "none" }),
         json!({ "period": "quarter" }),
         json!({ "shared": true }),
+        json!({ "keep_included": true }),
     ];
     let (allowance, price) = (with(rng, 20, allowance, options), price(rng, "calls"));
     let discount = |rng: &mut SmallRng, discount: Value| {
@@ -119,6 +127,8 @@ fn plan(rng: &mut SmallRng) -> Value {
         "kind": "Plan", "name": "basic", "catalogue": "app", "effective": START, "fees": fees,
         "allowances": some(rng, allowance), "prices": some(rng, price), "discounts": discounts,
     });
+    let entitlements = json!({ "features": { "sso": true }, "caps": [{ "id": "budget", "spend": "100" }] });
+    let plan = with(rng, 20, plan, [entitlements]);
     let trial = with(rng, 40, json!({ "trial_days": 14 }), [json!({ "trial": { "free_skus": ["calls"] } })]);
     with(
         rng,
@@ -139,6 +149,9 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
     let (yearly, customer) = (json!({ "period": "contract_year" }), json!({ "per": "customer" }));
     let (scope, exclude) = (json!({ "scope": calls }), json!({ "exclude": [jobs] }));
     let fee_tiers = json!({ "tiers": ladder("percent", "400", ["10", "5"]) });
+
+    let owner = json!({ "account": "lab", "sharing": false });
+    let top_up = json!({ "purchase": true, "auto_top_up": { "below": "10", "amount": "100" } });
 
     let kinds = [
         ("private_rate", json!({ "scope": jobs, "rate": "0.06" }), vec![json!({ "may_raise": true })]),
@@ -177,21 +190,58 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
             json!({ "scope": jobs, "measure": "quantity", "bands": ladder("percent", "2000", ["0", "10"]) }),
             vec![],
         ),
-        ("fixed_discount", json!({ "amount": "60" }), vec![scope.clone(), json!({ "text": "Rebate" })]),
+        (
+            "fixed_discount",
+            json!({ "amount": "60" }),
+            vec![scope.clone(), json!({ "text": "Rebate" }), json!({ "lasting": true })],
+        ),
         (
             "credit",
             json!({ "amount": "500" }),
-            vec![scope.clone(), json!({ "stage": "after" }), json!({ "priority": 1 })],
+            vec![scope.clone(), json!({ "stage": "after" }), json!({ "priority": 1 }), owner],
         ),
-        ("prepayment", json!({ "amount": "900" }), vec![json!({ "purchase": true }), json!({ "percent": "10" })]),
-        ("minimum", json!({ "amount": "400" }), vec![scope.clone(), customer.clone(), json!({ "payer": "acme" })]),
+        (
+            "prepayment",
+            json!({ "amount": "900" }),
+            vec![json!({ "purchase": true }), json!({ "percent": "10" }), top_up],
+        ),
+        (
+            "minimum",
+            json!({ "amount": "400" }),
+            vec![scope.clone(), customer.clone(), json!({ "payer": "acme" }), json!({ "carry_over": true })],
+        ),
         ("maximum", json!({ "amount": "700" }), vec![exclude, customer]),
         (
             "percent_fee",
             one(rng, &[json!({ "percent": "10" }), fee_tiers]).clone(),
             vec![json!({ "minimum": "70" }), json!({ "base": "list" }), json!({ "per": "account" }), scope],
         ),
-        ("fee", json!({ "amount": "100" }), vec![json!({ "quantity": "2" })]),
+        (
+            "fee",
+            json!({ "amount": "100" }),
+            vec![json!({ "quantity": "2" }), json!({ "once": true }), json!({ "service": "support" })],
+        ),
+        ("custom_line", json!({ "percent": "3" }), vec![json!({ "itemised": true })]),
+        (
+            "usage_commitment",
+            json!({ "scope": jobs, "quantity": "3000", "true_up": true, "true_up_rate": "0.05" }),
+            vec![],
+        ),
+        (
+            "commitment",
+            json!({ "years": ["2000"], "percent": "5" }),
+            vec![
+                json!({ "credits_reduce": true }),
+                json!({ "marketplace": jobs, "marketplace_share": "0.5" }),
+                json!({ "own_bill": false, "prorate": true }),
+            ],
+        ),
+        ("tax", json!({ "rates": [{ "name": "VAT", "percent": "20" }] }), vec![json!({ "included": true })]),
+        (
+            "currency",
+            json!({ "from": "USD", "to": "EUR", "rates": [{ "effective": START, "rate": "0.9" }] }),
+            vec![json!({ "decimals": 0 })],
+        ),
     ];
     let mut clauses = Vec::new();
     for (number, (mechanism, terms, options)) in kinds.into_iter().enumerate() {

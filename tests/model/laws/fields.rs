@@ -7,16 +7,12 @@ use rand::rngs::SmallRng;
 use reckoner_model::model::series::list;
 use serde_json::Value;
 
+use crate::deal::START;
 use crate::draw;
 
-/// The fields that no deal has. Twins add the dates.
+/// The fields that no deal has, because a law does not hold for them (BILLING.md) or they need other meters.
 const NOT_DRAWN: &str = "
-    allowances.keep_included clauses.account clauses.auto_top_up clauses.carry_over clauses.credits_reduce
-    clauses.decimals clauses.effective clauses.from clauses.included clauses.itemised clauses.lasting
-    clauses.marketplace clauses.marketplace_share clauses.once clauses.own_bill clauses.prorate clauses.rates
-    clauses.service clauses.sharing clauses.starts clauses.to clauses.true_up_rate clauses.until clauses.years
-    fees.days fees.model fees.prorate fees.tiers plan.caps plan.features plan.months prices.changes prices.multiplier
-    prices.payout prices.percent prices.prorate prices.reached_by prices.records";
+    fees.days plan.months prices.changes prices.multiplier prices.payout prices.prorate prices.reached_by prices.records";
 
 fn keys(document: &Value) -> impl Iterator<Item = &String> {
     document.as_object().into_iter().flat_map(|fields| fields.keys())
@@ -37,8 +33,11 @@ fn every_field_is_drawn_or_listed() {
         missing.extend(keys(&clause["properties"]).map(|key| format!("clauses.{key}")));
     }
 
-    for deal in (0..300).map(|seed| draw::deal(&mut SmallRng::seed_from_u64(seed))) {
-        let mut documents = Vec::from_iter(deal.clauses.iter().map(|clause| ("clauses", clause)));
+    for deal in (0..2_000).map(|seed| draw::deal(&mut SmallRng::seed_from_u64(seed))) {
+        // Successors have the dates.
+        let twin = (!deal.clauses.is_empty()).then(|| deal.with_successor(0, START, Value::Null));
+        let mut documents =
+            Vec::from_iter(twin.iter().flat_map(|twin| &twin.clauses).map(|clause| ("clauses", clause)));
         for plan in &deal.plans {
             documents.push(("plan", plan));
             documents.extend(lists.iter().flat_map(|(name, _)| list(plan, name).iter().map(|entry| (*name, entry))));

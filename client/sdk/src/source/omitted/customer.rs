@@ -159,6 +159,12 @@ fn complete_hierarchy(
         hierarchy.groups.clone_from(&stored.groups);
     }
 
+    if hierarchy.partial {
+        let added =
+            BTreeSet::from_iter(stored.accounts.iter().filter(|known| known.added_by_call).map(|known| &known.id));
+        hierarchy.accounts.iter_mut().for_each(|account| account.added_by_call |= added.contains(&account.id));
+    }
+
     let listed = BTreeSet::from_iter(hierarchy.accounts.iter().map(|account| &account.id));
     let keeps_all = keys.omits("accounts");
     let is_kept = |account: &&AccountDocument| (keeps_all || account.added_by_call) && !listed.contains(&account.id);

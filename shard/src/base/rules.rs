@@ -79,6 +79,8 @@ pub struct Rules {
     pub evaluates_triggers_first: bool,
     /// Private rates and waivers start from the cost of usage after its price's maximum.
     pub reprices_after_maximums: bool,
+    /// A coupon belongs to its own months of a fee also on the bill that charges the fee.
+    pub dates_coupons_on_any_bill: bool,
 }
 
 impl Rules {
@@ -114,6 +116,7 @@ impl Rules {
             shares_progress: machine >= 4,
             evaluates_triggers_first: machine >= 4,
             reprices_after_maximums: machine >= 4,
+            dates_coupons_on_any_bill: machine >= 4,
         }
     }
 
@@ -187,6 +190,8 @@ pub enum Feature {
     CompleteOffboarding,
     /// Documents record the prices and accounts that calls have added.
     RecordedAdditions,
+    /// A coupon's months are paid months, and a credit's months run from the day of its grant.
+    GrantDurations,
 }
 
 impl Feature {
@@ -199,7 +204,8 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
-            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding | RecordedAdditions => 4,
+            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding | RecordedAdditions
+            | GrantDurations => 4,
         }
     }
 }

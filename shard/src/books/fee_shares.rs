@@ -1,7 +1,7 @@
-//! Finds the days of a fee that a line changes, if only the fee's earlier bills show them.
+//! Finds the days of a fee that a line changes, if the line does not show them.
 //!
-//! A discount that is granted after a fee was invoiced stands on a further bill, without the fee's line. If it is a
-//! coupon, it belongs to the fee's first months, and a proration credit returns those at their discounted price.
+//! A discount that is granted after a fee was invoiced stands on a further bill, without the fee's line. A coupon
+//! belongs to the fee's first months, and a proration credit returns those at their discounted price.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,9 +39,12 @@ struct Coupon {
     share: Rate,
 }
 
-/// Whether a further bill has a discount that may belong to a fee on an earlier bill of its cycle.
-pub fn has_late_discount(body: &BillBody) -> bool {
-    body.difference.is_some() && body.rules().dates_fee_discounts && !discounts(body).is_empty()
+/// Whether a bill has a discount that may belong to some days of a fee, or to a fee on an earlier bill of its cycle.
+pub fn has_dated_discount(body: &BillBody) -> bool {
+    let has_coupon = || {
+        body.rules().dates_coupons_on_any_bill && body.balances.iter().any(|posting| coupon_of(&posting.key).is_some())
+    };
+    (body.difference.is_some() || has_coupon()) && body.rules().dates_fee_discounts && !discounts(body).is_empty()
 }
 
 /// The earlier cycles that may have charged a fee of several months which a bill credits.
@@ -53,7 +56,7 @@ pub fn credited_cycles(body: &BillBody) -> BTreeSet<CycleId> {
     months.flat_map(|month| [month.previous(), month]).filter(|cycle| *cycle < body.cycle).collect()
 }
 
-/// `documents` are those of the bill's payer: of its own cycle if it [`has_late_discount`], and of its
+/// `documents` are those of the bill's payer: of its own cycle if it [`has_dated_discount`], and of its
 /// [`credited_cycles`].
 pub fn fee_shares(body: &BillBody, documents: &[BillBody]) -> FeeShares {
     let hashes = body.difference.as_ref().map_or(&[][..], |difference| &difference.earlier);
@@ -66,7 +69,7 @@ pub fn fee_shares(body: &BillBody, documents: &[BillBody]) -> FeeShares {
     }
     let older = Vec::from_iter(documents.iter().filter(|other| other.cycle < body.cycle).cloned());
     let mut shares = credit_shares(body, &coupons(&older));
-    if has_late_discount(body) {
+    if has_dated_discount(body) {
         shares.extend(discount_shares(body, &earlier));
     }
     shares

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::compile::{AMOUNT_MAX, Compiler};
 use super::document::ClauseDocument::{self, Credit, FixedDiscount, Percent, Prepayment};
 use super::document_clause::PrepaymentDocument;
+use super::grants::DurationDocument;
 use super::invoiced::GrantHistory;
 use super::prepayment::AutoTopUp;
 use crate::base::money::Money;
 use crate::base::problem::DocumentPath;
+use crate::base::time::CycleId;
 
 /// Automatic top-ups in one cycle, by default and at most.
 const LIMIT_DEFAULT: u32 = 5;
@@ -29,6 +31,13 @@ impl Compiler<'_> {
                     format!("grant {id} is not a credit, percent, fixed_discount or prepayment clause of the contract"),
                     "add the clause to `clauses`, or remove its id from `grants`",
                 );
+            }
+        }
+
+        for (index, DurationDocument { clause, from, months }) in document.grants.durations.iter().enumerate() {
+            if *months == 0 || *months > CycleId::LAST.ordinal() - from.ordinal() {
+                let (path, help) = (path.key("durations").index(index).key("months"), "use a number such as 3");
+                self.problems.error(&path, format!("grant {clause} cannot last {months} months"), help);
             }
         }
 

@@ -10,7 +10,7 @@ use super::past_grants::{GrantKey, PastGrants};
 use super::shared::document::TAX_RATES_CLAUSE;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, CycleOrDay};
+use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 
 /// The id of the prepayment that a first top-up opens, unless the request names one.
 const DEFAULT_PREPAYMENT: &str = "prepaid";
@@ -29,10 +29,13 @@ pub struct ClauseGrant {
     pub id: String,
     pub text: Option<String>,
     pub benefit: Benefit,
-    /// Defaults to the current cycle.
+    /// The earliest cycle in which it starts. Defaults to the current cycle.
     pub effective: Option<CycleId>,
-    /// The number of cycles that it lasts. `None` is forever.
+    /// `None` is forever.
     pub months: Option<u32>,
+    /// A credit's months run from this day, if it lies in the first cycle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<Timestamp>,
 }
 
 /// The reduction that a credit or a coupon gives.
@@ -115,7 +118,10 @@ impl GrantRequest {
         let known = scheduled.clauses.iter().find(|clause| clause.id() == id);
         let is_prepayment = matches!(known, Some(ClauseDocument::Prepayment(_)));
         match (before.granted(id), known) {
-            (Some(granted), None) => grant(scheduled, granted.clone()),
+            (Some(granted), None) => {
+                grant(scheduled, granted.clone());
+                scheduled.grants.durations.extend(before.grants.duration(id).cloned());
+            }
             (_, Some(_)) if is_prepayment && !matches!(self, GrantRequest::Clause(_)) => {}
             (Some(_), Some(_)) => return Err(other_terms(id)),
             (None, _) => return Ok(false),
@@ -142,8 +148,16 @@ impl ClauseGrant {
         let known = document.granted(&self.id);
         let first = known.and_then(|own| own.heading().effective).map(CycleOrDay::first);
         let clause = self.clause(self.effective.or(first).unwrap_or(current))?;
+        let is_repeated = |known: &ClauseDocument| match document.grants.duration(&self.id) {
+            Some(duration) => {
+                GrantKey::of_clause(known) == GrantKey::of_clause(&clause)
+                    && self.months == Some(duration.months)
+                    && [None, Some(duration.from), first].contains(&self.effective)
+            }
+            None => *known == clause,
+        };
         match known {
-            Some(known) if *known == clause => {}
+            Some(known) if is_repeated(known) => {}
             None if !has_clause(terms, &self.id) => grant(document, clause),
             _ => return Err(other_terms(&self.id)),
         }

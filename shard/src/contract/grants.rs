@@ -15,6 +15,9 @@ pub struct GrantsDocument {
     /// `clauses`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clauses: Vec<String>,
+    /// The months that credits and coupons were granted for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub durations: Vec<DurationDocument>,
     /// Amounts that were added to prepayments, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub top_ups: Vec<TopUpDocument>,
@@ -29,8 +32,30 @@ pub struct GrantsDocument {
 
 impl GrantsDocument {
     pub fn is_empty(&self) -> bool {
-        self.clauses.is_empty() && self.top_ups.is_empty() && self.invoiced.is_empty() && self.agreements.is_empty()
+        self.clauses.is_empty()
+            && self.durations.is_empty()
+            && self.top_ups.is_empty()
+            && self.invoiced.is_empty()
+            && self.agreements.is_empty()
     }
+
+    pub(crate) fn duration(&self, clause: &str) -> Option<&DurationDocument> {
+        self.durations.iter().find(|duration| duration.clause == clause)
+    }
+}
+
+/// The months of a credit or a coupon. Reckoner records them, and sets the clause's `effective` and `until` from them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DurationDocument {
+    /// Id of the credit or the coupon.
+    pub clause: String,
+    /// The earliest billing cycle in which it can start.
+    pub from: CycleId,
+    /// The number of months, at least 1. A coupon covers this many months of each subscription's fees.
+    pub months: u32,
 }
 
 /// An addition to the `amount` of a prepayment.

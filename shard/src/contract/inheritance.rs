@@ -74,6 +74,8 @@ impl ContractDocument {
                 }
             }
             self.grants.clauses.push(id.to_owned());
+            self.grants.durations.retain(|duration| duration.clause != id);
+            self.grants.durations.extend(previous.grants.duration(id).cloned());
         }
 
         let listed: BTreeSet<String> = self.grants.top_ups.iter().map(|own| own.id.clone()).collect();

@@ -31,9 +31,13 @@ pub(crate) struct EarlierInvoices {
     pub credited: SettledAmounts,
 }
 
-/// The invoices before the grants of a contract, by cycle and clause, oldest first.
+/// The facts that were recorded with the grants of a contract.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GrantHistory(BTreeMap<CycleId, BTreeMap<String, Vec<EarlierInvoices>>>);
+pub struct GrantHistory {
+    /// The invoices before them, by cycle and clause, oldest first.
+    invoices: BTreeMap<CycleId, BTreeMap<String, Vec<EarlierInvoices>>>,
+    months: BTreeMap<String, u32>,
+}
 
 impl GrantHistory {
     /// `amount` reads an amount of the entry at a position.
@@ -49,7 +53,7 @@ impl GrantHistory {
         }
         for (position, entry) in grants.invoiced.iter().enumerate() {
             let topped_up_since = entry.top_up.as_ref().and_then(|id| since.get(id)).copied().unwrap_or_default();
-            let all = history.0.entry(entry.cycle).or_default().entry(entry.clause.clone()).or_default();
+            let all = history.invoices.entry(entry.cycle).or_default().entry(entry.clause.clone()).or_default();
             let at = all.binary_search_by(|known| topped_up_since.cmp(&known.topped_up_since)).unwrap_or_else(|at| {
                 all.insert(at, EarlierInvoices { topped_up_since, ..EarlierInvoices::default() });
                 at
@@ -61,11 +65,17 @@ impl GrantHistory {
             }
             all[at].invoiced.insert(&entry.payer, charge, amount(position, "amount", &entry.amount));
         }
+        history.months = grants.durations.iter().map(|duration| (duration.clause.clone(), duration.months)).collect();
         history
     }
 
+    /// The months of a grant, if they were recorded.
+    pub(crate) fn months(&self, clause: &str) -> Option<u32> {
+        self.months.get(clause).copied()
+    }
+
     pub(crate) fn of(&self, clause: &str, cycle: CycleId) -> &[EarlierInvoices] {
-        self.0.get(&cycle).and_then(|clauses| clauses.get(clause)).map_or(&[], Vec::as_slice)
+        self.invoices.get(&cycle).and_then(|clauses| clauses.get(clause)).map_or(&[], Vec::as_slice)
     }
 }
 

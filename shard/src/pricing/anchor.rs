@@ -37,6 +37,17 @@ impl Anchor {
         self.boundary(kind, Timestamp(at.0 - 1), 1).max(at)
     }
 
+    /// The day that lies some months after another. From one of the anchor's own days, it keeps the anchor's day.
+    pub(crate) fn months_after(&self, day: Timestamp, months: u32) -> Timestamp {
+        let anchor = if self.next(FeePeriod::Month, day) == day { *self } else { Anchor::on(day) };
+        anchor.boundary(FeePeriod::Month, day, months as i32)
+    }
+
+    /// The number of whole months in a part of a fee's period.
+    pub(crate) fn whole_months(&self, part: &Period) -> u32 {
+        (1..=12).take_while(|months| self.months_after(part.from, *months) <= part.until).count() as u32
+    }
+
     /// Where the period begins that lies `steps` after the one that holds a time.
     pub fn boundary(&self, kind: FeePeriod, at: Timestamp, steps: i32) -> Timestamp {
         let length = match kind {

@@ -45,12 +45,10 @@ fn the_days_of_a_coupon_return_at_their_discounted_price() {
     acme.grant(percent("20"), Some(3));
     check([billed_in(&mut acme, 2, Value::Null)], ["-322.04"]);
 
-    // A coupon without an end, or before the invoice, discounts every day: 184 x 0.8.
+    // A coupon without an end discounts every day: 184 x 0.8.
     let mut forever = subscriber("year", &[]);
     forever.grant(percent("20"), None);
-    let mut before = customer(&[]);
-    before.grant(percent("20"), Some(1)).subscribe("main", json!({ "plan": "year", "at_once": true }));
-    check([forever, before].map(|mut acme| billed_in(&mut acme, 7, Value::Null)), ["-147.2", "-147.2"]);
+    check([billed_in(&mut forever, 7, Value::Null)], ["-147.2"]);
 }
 
 #[test]

@@ -153,7 +153,14 @@ impl Customer {
 
     /// The warnings of a coupon that is not granted.
     pub fn coupon_warnings(&mut self, benefit: Benefit, months: Option<u32>) -> Vec<String> {
-        let grant = ClauseGrant { id: "coupon".to_owned(), text: None, benefit, effective: None, months };
+        let grant = ClauseGrant {
+            id: "coupon".to_owned(),
+            text: None,
+            benefit,
+            effective: Some(self.cycle()),
+            months,
+            requested_at: None,
+        };
         let request = ChangeRequest::Grant(GrantRequest::Clause(grant));
         let proposal = self.view().propose(&root(), (request, &[]), self.cycle(), &self.machine.store).unwrap();
         proposal.warnings.iter().map(ToString::to_string).collect()
@@ -161,7 +168,8 @@ impl Customer {
 
     pub fn grant(&mut self, benefit: Benefit, months: Option<u32>) -> &mut Customer {
         let id = self.record(format!("{benefit:?} for {months:?} months"));
-        self.amend(&GrantRequest::Clause(ClauseGrant { id, text: None, benefit, effective: None, months }));
+        let (effective, requested_at) = (Some(self.cycle()), Some(self.machine.stamp));
+        self.amend(&GrantRequest::Clause(ClauseGrant { id, text: None, benefit, effective, months, requested_at }));
         self
     }
 
@@ -260,7 +268,9 @@ impl Customer {
             fields["id"] = json!(id);
             return SubscriptionRequest::Start(read(&fields));
         }
-        fields["settle"] = json!("time");
+        if fields["trial_until"].is_null() {
+            fields["settle"] = json!("time");
+        }
         SubscriptionRequest::Change(id.to_owned(), read(&fields))
     }
 

@@ -6,6 +6,7 @@ mod customer;
 mod documents;
 mod face_value;
 mod invoices;
+mod paid_months;
 mod previews;
 mod recurring;
 mod rounding;

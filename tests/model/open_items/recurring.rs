@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use reckoner_render::books::revenue::{recurring_revenue, revenue_shares};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::books::fee_shares::{credited_cycles, fee_shares, has_late_discount};
+use reckoner_shard::books::fee_shares::{credited_cycles, fee_shares, has_dated_discount};
 use reckoner_shard::books::revenue::RevenueSums;
 use reckoner_shard::contract::grant_request::Benefit;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ fn billed_report(acme: &Customer) -> String {
     let mut sums = RevenueSums::default();
     for body in &acme.documents {
         let mut cycles = credited_cycles(body);
-        cycles.extend(has_late_discount(body).then_some(body.cycle));
+        cycles.extend(has_dated_discount(body).then_some(body.cycle));
         let earlier = Vec::from_iter(acme.documents.iter().filter(|other| cycles.contains(&other.cycle)).cloned());
         sums.add_bill_with(body, &fee_shares(body, &earlier), &|_| false);
     }
@@ -82,6 +82,19 @@ fn a_coupon_is_earned_in_its_months() {
     acme.subscribe("main", json!({ "plan": "year", "seats": "3", "at_once": true }));
     acme.grant(percent("40"), Some(3)).close();
     assert_eq!(earned_report(&acme), ["54.75 54.75 54.75 91.25 91.25"; 2]);
+}
+
+#[test]
+fn a_coupon_before_the_invoice_is_earned_in_its_months_too() {
+    // Half of 30.42 for three months, and nothing after the end on 1 March.
+    let mut acme = customer(&[]);
+    acme.grant(percent("50"), Some(3)).subscribe("main", json!({ "plan": "year", "at_once": true }));
+    acme.close();
+    assert_eq!([billed_report(&acme), earned_report(&acme)[0].clone()], ["15.21 15.21 15.21 30.42 30.42"; 2]);
+    acme.close();
+    acme.subscribe("main", Value::Null);
+    acme.close();
+    assert_eq!(billed_report(&acme), "15.21 15.21 0 0 0");
 }
 
 #[test]

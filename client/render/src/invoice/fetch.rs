@@ -17,7 +17,7 @@ use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
+use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -60,7 +60,7 @@ impl InvoiceReader {
     pub async fn find_fee_shares(&self, invoice: &mut Invoice) -> Result<(), Error> {
         let (customer, mut next) = (invoice.body.root.clone(), Some(invoice));
         while let Some(invoice) = next {
-            if has_late_discount(&invoice.body) {
+            if has_dated_discount(&invoice.body) {
                 let (payer, cycle) = (invoice.body.payer.to_string(), invoice.body.cycle.to_string());
                 let bills = self.alone(&customer, ShowBillsRequest { payer, cycle, ..Default::default() }).await?;
                 invoice.amends.fee_shares =

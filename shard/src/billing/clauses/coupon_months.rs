@@ -1,16 +1,17 @@
-//! Coupons that are granted after a long fee was invoiced. Such a coupon belongs to the first months of the fee, so a
-//! proration credit returns the later days at their full price.
+//! Limits a coupon to its months of a fee. It belongs to the fee's first months, so a proration credit returns the
+//! later days at their full price.
 
 use std::collections::BTreeMap;
 
-use crate::base::id::ClauseId;
+use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Rate};
 use crate::base::time::{DAY, Period, Timestamp};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::open_items::amounts::scaled;
+use crate::billing::plans::paid_months::{MonthsEnd, PaidFees};
 use crate::contract::balance::{BalanceKey, BalanceKind, escaped, unescaped};
-use crate::contract::invoiced::{EarlierInvoices, plan_subscription};
+use crate::contract::invoiced::{SettledAmounts, plan_subscription};
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::anchor::months_after;
 use crate::pricing::fee::CouponShare;
@@ -18,28 +19,26 @@ use crate::pricing::fee::CouponShare;
 /// Ends the name of a balance that holds a [`CouponShare`]. Its period is the rest of the fee after the coupon.
 const SUFFIX: &str = "/coupon";
 
-/// The months of invoiced fees that a coupon covers on one bill.
+/// The months of fees that a coupon covers in one cycle.
 pub(super) struct CouponMonths<'e> {
-    /// `None` for a percentage without an end.
-    months: Option<u32>,
-    /// The limit also holds for the fee that replaces an invoiced one, or an upgrade would get a whole year free.
-    subscriptions: Vec<&'e str>,
+    months: u32,
+    fees: LimitedFees<'e>,
 }
 
-impl<'e> CouponMonths<'e> {
-    pub fn of(clause: &Clause, earlier: &'e EarlierInvoices, draft: &Draft<'_>) -> CouponMonths<'e> {
-        let months = match clause.mechanism {
-            // Each cycle has its own amount.
-            Mechanism::FixedDiscount(_) => Some(1),
-            _ => clause.until.map(|until| until.ordinal().saturating_sub(clause.effective.ordinal())),
-        };
-        CouponMonths { months, subscriptions: earlier.invoiced.plan_fees(draft.payer).map(|(plan, _)| plan).collect() }
-    }
+/// The fees of which a coupon covers only its months.
+enum LimitedFees<'e> {
+    /// All recurring fees, by subscription.
+    Paid(BTreeMap<&'e ClauseId, MonthsEnd>),
+    /// Without a recorded duration, only the fees of plans that were invoiced before the grant. The limit also holds
+    /// for the fee that replaces an invoiced one, or an upgrade would get a whole year free.
+    Invoiced(&'e SettledAmounts),
+}
 
+impl CouponMonths<'_> {
     /// The list price of an item's covered days, and of all its days.
     pub fn list_prices(&self, draft: &Draft<'_>, item: usize) -> (i128, i128) {
         let price: i128 = draft.charged(item).map(|line| line.amount.0).sum();
-        let covered: i128 = draft.charged(item).map(|line| self.covered(line, draft.charged(item))).sum();
+        let covered: i128 = draft.charged(item).map(|line| self.covered(draft, item, line)).sum();
         (covered.min(price), price)
     }
 
@@ -53,40 +52,93 @@ impl<'e> CouponMonths<'e> {
             if (id, period) == (subscription, of) && charged.contains(part.from) {
                 let days = length(&Period { until: part.until.min(end), ..*part }).max(0);
                 let price = scaled(line.amount.0, length(charged), length(part));
-                covered += self.covered(line, draft.charged(item));
+                covered += self.covered(draft, item, line);
                 whole += scaled(price, days, length(&Period { until: end, ..*charged }));
             }
         }
         (covered, whole)
     }
 
-    /// The part of a line for covered days. A credit of the same cycle has the covered days of its charge.
-    fn covered<'l>(&self, line: &Line, of_item: impl Iterator<Item = &'l Line>) -> i128 {
-        let (Source::Fee { subscription, of, part, .. }, Some(months)) = (&line.source, self.months) else {
-            return line.amount.0;
+    /// The first day of a charge, which runs `from` a day, that the coupon no longer covers.
+    fn end(&self, subscription: &ClauseId, from: Timestamp) -> Timestamp {
+        let LimitedFees::Paid(ends) = &self.fees else { return months_after(from, self.months) };
+        let Some(MonthsEnd { anchor, day }) = ends.get(subscription) else { return Timestamp::END };
+        anchor.months_after(from, self.months).min(day.unwrap_or(Timestamp::END)).max(from)
+    }
+
+    /// The covered length of a charge that runs `from` a day of the period `of`. `None` if there is no limit.
+    fn covered_length(
+        &self,
+        payer: &AccountId,
+        subscription: &ClauseId,
+        (of, from): (&Period, Timestamp),
+    ) -> Option<i128> {
+        let anchor = match &self.fees {
+            LimitedFees::Paid(ends) => ends.get(subscription)?.anchor,
+            LimitedFees::Invoiced(invoiced) => {
+                let mut plans = invoiced.plan_fees(payer);
+                let is_invoiced = plans.any(|(plan, _)| plan == plan_subscription(subscription.as_str()));
+                return is_invoiced.then(|| months_of(of, self.months));
+            }
         };
-        if !self.subscriptions.contains(&plan_subscription(subscription.as_str())) {
-            return line.amount.0;
-        }
+        let until = Some(self.end(subscription, from)).filter(|end| *end < of.until)?;
+        let months = anchor.whole_months(&Period { from, until });
+        Some(months_of(of, months) + length(&Period { from: anchor.months_after(from, months).max(from), until }))
+    }
+
+    /// The part of a line for covered days. A credit of the same cycle has the covered days of its charge.
+    fn covered(&self, draft: &Draft<'_>, item: usize, line: &Line) -> i128 {
+        let Source::Fee { subscription, of, part, .. } = &line.source else { return line.amount.0 };
         let start = |charge: &Line| match &charge.source {
             Source::Fee { subscription: id, of: period, part: days, .. } if (id, period) == (subscription, of) => {
                 (charge.amount > Money::ZERO && days.from <= part.from).then_some(days.from)
             }
             _ => None,
         };
-        let passed = length(&Period { from: of_item.filter_map(start).max().unwrap_or(part.from), until: part.from });
-        scaled(line.amount.0, (months_of(of, months) - passed).clamp(0, length(part)), length(part))
+        let from = draft.charged(item).filter_map(start).max().unwrap_or(part.from);
+        let Some(covered) = self.covered_length(draft.payer, subscription, (of, from)) else { return line.amount.0 };
+        let passed = length(&Period { from, until: part.from });
+        scaled(line.amount.0, (covered - passed).clamp(0, length(part)), length(part))
     }
 }
 
-impl Terms<'_> {
+impl<'a> Terms<'a> {
+    /// `None` for a clause that covers all of each fee.
+    pub(super) fn coupon_months(&self, clause: &Clause) -> Option<CouponMonths<'a>> {
+        let (id, grants) = (clause.id.as_str(), &self.contract.invoiced);
+        let Some(months) = grants.months(id) else {
+            let fees = LimitedFees::Invoiced(&grants.of(id, self.cycle).first()?.invoiced);
+            let months = match clause.mechanism {
+                // Each cycle has its own amount.
+                Mechanism::FixedDiscount(_) => 1,
+                _ => clause.until?.ordinal().saturating_sub(clause.effective.ordinal()),
+            };
+            return Some(CouponMonths { months, fees });
+        };
+        let mut ends = self.paid_fees().ends(clause.effective, months);
+        let Mechanism::FixedDiscount(fixed) = &clause.mechanism else {
+            return Some(CouponMonths { months, fees: LimitedFees::Paid(ends) });
+        };
+        ends.values_mut().for_each(|end| end.day = None);
+        Some(CouponMonths { months: self.months_of_discount(clause, fixed.amount), fees: LimitedFees::Paid(ends) })
+    }
+
+    /// How many times this cycle gets the monthly `amount` of a fixed discount.
+    pub(super) fn months_of_discount(&self, clause: &Clause, amount: Money) -> u32 {
+        let months = self.contract.invoiced.months(clause.id.as_str());
+        months.map_or(1, |months| self.paid_fees().months_in(self.cycle, (clause.effective, months), amount))
+    }
+
+    fn paid_fees(&self) -> PaidFees<'a> {
+        PaidFees::of(self.contract, self.catalogue, &self.hierarchy.calendar)
+    }
+
     /// Records the shares of long fees that a coupon has just taken off. Any more than the price of its months is a
     /// discount on the whole fee. `None` on overflow.
     pub(super) fn note_coupon(&self, clause: &Clause, drafts: &mut [Draft<'_>]) -> Option<()> {
-        let Some(earlier) = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first() else { return Some(()) };
+        let Some(coupon) = self.coupon_months(clause) else { return Some(()) };
         for draft in drafts {
-            let (coupon, mut shares) = (CouponMonths::of(clause, earlier, draft), Vec::new());
-            let Some(months) = coupon.months else { break };
+            let mut shares = Vec::new();
             let is_of_coupon =
                 |line: &&Line| matches!(&line.source, Source::Clause { clause: id, .. } if *id == clause.id);
             for discount in draft.lines.iter().filter(is_of_coupon) {
@@ -95,15 +147,13 @@ impl Terms<'_> {
                 let at_list_price = scaled(taken, price, draft.net[item].0 + taken).min(covered);
                 for charge in draft.charged(item).filter(|line| line.amount > Money::ZERO) {
                     let Source::Fee { subscription, part, .. } = &charge.source else { continue };
-                    let rest = Period { from: months_after(part.from, months), until: part.until };
-                    if rest.from < rest.until && coupon.covered(charge, draft.charged(item)) < charge.amount.0 {
+                    let rest = Period { from: coupon.end(subscription, part.from), until: part.until };
+                    if rest.from < rest.until && coupon.covered(draft, item, charge) < charge.amount.0 {
                         let (of_fee, whole) = coupon.weights(draft, item, charge, rest.from);
                         let share = scaled(Rate::ONE.0, scaled(at_list_price, of_fee, covered), whole);
                         let share = if whole > 0 { share.clamp(0, Rate::ONE.0) } else { 0 };
-                        shares.push((
-                            share_key(subscription, &clause.id, rest).of_payer(Some(draft.payer)),
-                            Money(share),
-                        ));
+                        let key = share_key(subscription, &clause.id, rest).of_payer(Some(draft.payer));
+                        shares.extend((part.from < rest.from).then_some((key, Money(share))));
                     }
                 }
             }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::coupon_months::CouponMonths;
 use crate::base::money::{Money, Rate, SCALE};
 use crate::base::wide::power_of_ten;
 use crate::billing::body::bill::Source;
@@ -11,7 +10,7 @@ use crate::billing::draft::{Draft, ItemIndex, Terms};
 use crate::billing::open_items::amounts::scaled;
 use crate::billing::rating::attribute::prorata;
 use crate::contract::grants::InvoicedFee;
-use crate::contract::invoiced::{EarlierInvoices, SettledAmounts, SettledCharge, plan_subscription};
+use crate::contract::invoiced::{SettledAmounts, SettledCharge, plan_subscription};
 use crate::contract::terms::{Clause, Mechanism};
 
 /// The money that was paid for the fees of each plan subscription, without tax.
@@ -118,20 +117,20 @@ impl Terms<'_> {
         }
     }
 
-    /// Lowers the `bases` of a percent coupon that was granted after some invoices of the cycle.
-    pub(super) fn limit_coupon(
-        &self,
-        clause: &Clause,
-        earlier: &EarlierInvoices,
-        draft: &Draft<'_>,
-        bases: &mut [(usize, Money)],
-    ) {
-        let items = bases.iter().map(|(item, _)| *item);
-        let uncredited = self.unsettled(clause, draft, items, (&earlier.credited, PlanPayments::new()));
-        let coupon = CouponMonths::of(clause, earlier, draft);
-        for (item, base) in bases {
-            let (covered, price) = coupon.list_prices(draft, *item);
-            base.0 = scaled(base.0, covered, price).min(uncredited.get(item).copied().unwrap_or(base.0));
+    /// Lowers the `bases` of a percent coupon to its months, and to what credit notes had left before its grant.
+    pub(super) fn limit_coupon(&self, clause: &Clause, draft: &Draft<'_>, bases: &mut [(usize, Money)]) {
+        if let Some(coupon) = self.coupon_months(clause) {
+            for (item, base) in bases.iter_mut() {
+                let (covered, price) = coupon.list_prices(draft, *item);
+                base.0 = scaled(base.0, covered, price);
+            }
+        }
+        if let Some(earlier) = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first() {
+            let items = bases.iter().map(|(item, _)| *item);
+            let uncredited = self.unsettled(clause, draft, items, (&earlier.credited, PlanPayments::new()));
+            for (item, base) in bases {
+                base.0 = base.0.min(uncredited.get(item).copied().unwrap_or(base.0));
+            }
         }
     }
 
@@ -233,7 +232,9 @@ impl Terms<'_> {
         };
         later.fold(amount, |amount, other| match &other.mechanism {
             Mechanism::Percent(percent) if percent.trigger.is_none() && applies(other) => {
-                scaled(amount, Rate::ONE.0, Rate::ONE.0 - percent.share.0)
+                let (covered, price) =
+                    self.coupon_months(other).map_or((1, 1), |coupon| coupon.list_prices(draft, item));
+                scaled(amount, Rate::ONE.0, Rate::ONE.0 - scaled(percent.share.0, covered, price))
             }
             _ => amount,
         })

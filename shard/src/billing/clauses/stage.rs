@@ -145,9 +145,7 @@ impl<'a> Terms<'a> {
                 bases.extend(fees.collect::<Option<Vec<_>>>().ok_or_else(|| overflow(clause))?);
                 bases.sort_unstable();
             }
-            if let Some(earlier) = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first() {
-                self.limit_coupon(clause, earlier, draft, &mut bases);
-            }
+            self.limit_coupon(clause, draft, &mut bases);
             self.take_share(clause, (percent.share, percent.base), bases, draft)?;
         }
         self.note_coupon(clause, drafts).ok_or_else(|| overflow(clause))

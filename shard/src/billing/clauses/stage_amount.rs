@@ -146,7 +146,10 @@ impl<'a> Terms<'a> {
             let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let total = checked_sum(nets).ok_or_else(overflow)?;
             let whole = self.topped_up(&balance, fixed.amount);
-            let left = if fixed.lasting { self.left_of_discount(&balance, whole, drafts) } else { Some(fixed.amount) };
+            let left = match fixed.lasting {
+                true => self.left_of_discount(&balance, whole, drafts),
+                false => fixed.amount.0.checked_mul(self.months_of_discount(clause, fixed.amount).into()).map(Money),
+            };
             let left = left.ok_or_else(overflow)?;
             let off = if fixed.lasting { self.round_down(left) } else { self.round_off(left).ok_or_else(overflow)? };
             let off = off.min(total);

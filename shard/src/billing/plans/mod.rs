@@ -5,6 +5,7 @@ pub(super) mod fees;
 pub mod grants;
 mod lineage;
 pub(crate) mod missed_fees;
+pub(crate) mod paid_months;
 mod plan_discounts;
 mod plan_fees;
 pub mod plan_purchases;

@@ -1,5 +1,6 @@
 //! Ends grants, and keeps a contract's list of grants short however many calls have added to it.
 
+use crate::base::calendar::Calendar;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, CycleOrDay};
@@ -16,7 +17,12 @@ const EXPIRED_CYCLES_KEPT: u32 = 13;
 impl ContractDocument {
     /// Ends a credit or a coupon before a cycle, and removes one that would have no cycle left. Returns its key, or
     /// `None` if this version does not have it.
-    pub(crate) fn end_grant(&mut self, id: &str, end: CycleId) -> Result<Option<GrantKey>, Refusal> {
+    pub(crate) fn end_grant(
+        &mut self,
+        id: &str,
+        end: CycleId,
+        calendar: &Calendar,
+    ) -> Result<Option<GrantKey>, Refusal> {
         let Some(key) = self.granted(id).map(GrantKey::of_clause) else { return Ok(None) };
         let clause = self.clauses.iter_mut().find(|clause| clause.id() == id);
         let Some([effective, until]) = clause.and_then(|clause| clause.grant_dates_mut()) else {
@@ -25,7 +31,9 @@ impl ContractDocument {
         };
         if end <= effective.map_or(self.effective, CycleOrDay::first) {
             self.remove_grant(id);
-        } else if until.is_none_or(|until| end < until.after()) {
+        } else if until
+            .is_none_or(|until| end < until.after() && until.day().is_none_or(|day| calendar.start(end) < day))
+        {
             *until = Some(CycleOrDay::Cycle(end));
         }
         Ok(Some(key))
@@ -34,6 +42,7 @@ impl ContractDocument {
     fn remove_grant(&mut self, id: &str) {
         self.clauses.retain(|clause| clause.id() != id);
         self.grants.clauses.retain(|granted| granted != id);
+        self.grants.durations.retain(|duration| duration.clause != id);
         self.grants.invoiced.retain(|entry| entry.clause != id);
     }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::contract::document::{ChangeDocument, SubscriptionDocument};
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::grants::InvoicedDocument;
@@ -97,6 +97,6 @@ impl CustomerChange {
 pub struct GrantSummary {
     pub clause: String,
     pub effective: Option<CycleId>,
-    pub until: Option<CycleId>,
+    pub until: Option<CycleOrDay>,
     pub amount: Option<Money>,
 }

@@ -23,7 +23,14 @@ fn amount(text: &str) -> Money {
 }
 
 pub(super) fn clause(id: &str, benefit: Benefit, months: Option<u32>) -> GrantRequest {
-    GrantRequest::Clause(ClauseGrant { id: id.to_owned(), text: None, benefit, effective: None, months })
+    GrantRequest::Clause(ClauseGrant {
+        id: id.to_owned(),
+        text: None,
+        benefit,
+        effective: None,
+        months,
+        requested_at: None,
+    })
 }
 
 pub(super) fn credit(id: &str, value: &str) -> GrantRequest {

@@ -80,7 +80,7 @@ fn entries_bill_on_the_same_days_as_whole_versions_with_daily_runs() {
                 4 => Some(ChangeRequest::Grant(credit(&id, "15"))),
                 5 => {
                     let (benefit, effective) = (Benefit::AmountOff(Money::ONE), at_once.then(|| day.cycle().next()));
-                    let coupon = ClauseGrant { id, text: None, benefit, effective, months: Some(2) };
+                    let coupon = ClauseGrant { id, text: None, benefit, effective, months: None, requested_at: None };
                     Some(ChangeRequest::Grant(GrantRequest::Clause(coupon)))
                 }
                 6..14 if !at_once => Some(ChangeRequest::Grant(top_up(&id, &(1 + draw(30)).to_string()))),

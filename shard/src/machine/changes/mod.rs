@@ -3,6 +3,7 @@
 mod auto_top_up;
 mod creation;
 mod execution;
+mod grant_dates;
 pub mod proposal;
 mod purchases;
 mod revision;

@@ -20,9 +20,7 @@ use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::command::Command;
 use crate::machine::customers::amendment::{NO_CONTRACT, course, document_of};
-use crate::machine::customers::timing_warnings::{
-    early_coupon, first_paid_cycle, other_months, still_cancelled, warning,
-};
+use crate::machine::customers::timing_warnings::{first_paid_cycle, other_months, still_cancelled, warning};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, governing};
 use crate::pricing::catalogue::Catalogue;
@@ -249,7 +247,6 @@ impl Proposal {
                 let is_coupon =
                     |clause: &&Clause| matches!(clause.mechanism, Mechanism::Percent(_) | Mechanism::FixedDiscount(_));
                 let coupon = self.revision.clause().filter(is_coupon);
-                warnings.extend(coupon.and_then(|coupon| early_coupon(coupon, contract, terms)));
                 warnings.extend(coupon.and_then(|coupon| missed_fee(coupon, contract, (catalogue, &row.hierarchy))));
             }
             _ => {}

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::grant_dates::{GrantDates, set_dates};
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::rules::{Feature, Rules, supports};
+use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::kind::Cause;
@@ -69,10 +70,11 @@ impl Revision {
 
     pub fn grant(&self) -> GrantSummary {
         let clause = self.clause();
+        let end_day = clause.and_then(|clause| clause.days.first()?.to).map(CycleOrDay::Day);
         GrantSummary {
             clause: self.subject.clone(),
             effective: clause.map(|clause| clause.effective),
-            until: clause.and_then(|clause| clause.until),
+            until: end_day.or(clause.and_then(|clause| clause.until).map(CycleOrDay::Cycle)),
             amount: clause.and_then(|clause| match &clause.mechanism {
                 Mechanism::Credit(credit) => Some(credit.amount),
                 Mechanism::FixedDiscount(discount) => Some(discount.amount),
@@ -227,6 +229,12 @@ impl Reviser<'_> {
             }
         }
 
+        let Draft { effective, before, after, .. } = &revision.drafts[0];
+        for (id, dates) in self.grant_dates(catalogue).moved_coupons([before, after], *effective) {
+            let dated = revision.drafts.iter_mut().filter(|draft| draft.after.grants.duration(&id).is_some());
+            dated.for_each(|draft| set_dates(&mut draft.after, &id, dates));
+        }
+
         let plan = match request {
             SubscriptionRequest::Start(new) => new.plan.as_ref(),
             SubscriptionRequest::Change(_, change) => change.plan.as_ref(),
@@ -256,6 +264,12 @@ impl Reviser<'_> {
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 
+        if let GrantRequest::Clause(grant) = request
+            && supports(self.machine, Feature::GrantDurations)
+        {
+            self.grant_dates(catalogue).place(grant, first, &mut draft.after)?;
+        }
+
         let (grant, invoiced) = ((id, self.change.top_up().map(|(id, _)| id)), &self.change.invoiced);
         draft.after.grants.record_invoiced(grant, invoiced, cycles.open);
         for later in scheduled {
@@ -266,11 +280,15 @@ impl Reviser<'_> {
         Ok(())
     }
 
+    fn grant_dates<'d>(&'d self, catalogue: &'d Catalogue) -> GrantDates<'d> {
+        GrantDates { hierarchy: &self.row.hierarchy, catalogue, rules: Rules::of(self.machine) }
+    }
+
     fn end_grant(&self, id: &str, until: CycleId, revision: &mut Revision) -> Result<(), Refusal> {
         let row = self.row;
         revision.subject = id.to_owned();
         for draft in &mut revision.drafts {
-            revision.past_grants.extend(draft.after.end_grant(id, until)?);
+            revision.past_grants.extend(draft.after.end_grant(id, until, &row.hierarchy.calendar)?);
         }
         if revision.past_grants.is_empty() && !row.past_grants.has_clause(id) {
             let detail = format!(

@@ -73,6 +73,9 @@ pub(in crate::machine) fn check_size(json: &[u8]) -> Result<(), Refusal> {
 
 /// Rejects a document that the release of an older machine version cannot read.
 pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machine: u32) -> Result<(), Refusal> {
+    if !document.grants.durations.is_empty() && !supports(machine, Feature::GrantDurations) {
+        return Err(needs_upgrade());
+    }
     if supports(machine, Feature::CustomerChanges) {
         return Ok(());
     }

@@ -1,10 +1,10 @@
-//! Warns of coupons and plans whose months do not line up with the customer's billing cycles, and of changes
+//! Warns of plans whose months do not line up with the customer's billing cycles, and of changes
 //! that a cancellation cuts short.
 
 use crate::base::calendar::Calendar;
 use crate::base::problem::{Problem, Severity};
 use crate::base::time::CycleId;
-use crate::contract::terms::{Clause, Contract};
+use crate::contract::terms::Contract;
 use crate::contract::timeline::{Phase, PhaseStatus, timeline};
 use crate::pricing::catalogue::{Catalogue, DiscountSize};
 use crate::pricing::document_fee::FeePeriod;
@@ -24,20 +24,6 @@ pub(in crate::machine) fn first_paid_cycle(
     };
     let remaining = phases.filter(is_paid).filter(|phase| phase.span.end() > calendar.start(first));
     remaining.map(|phase| calendar.cycle_of(phase.span.from).max(first)).min()
-}
-
-/// A coupon with an end loses the cycles of a trial.
-pub(in crate::machine) fn early_coupon(
-    coupon: &Clause,
-    contract: &Contract,
-    terms: CustomerTerms<'_>,
-) -> Option<Problem> {
-    let paid = first_paid_cycle(contract, terms, coupon.effective)
-        .filter(|paid| *paid > coupon.effective && coupon.until.is_some())?;
-    Some(warning(
-        format!("coupon {} starts in {}, but the customer's first paid day is in {paid}", coupon.id, coupon.effective),
-        "to let a coupon wait for the first charge, grant it with `effective` set to `first_charge`",
-    ))
 }
 
 /// Tiers and fixed discounts restart with each billing cycle, even if a monthly plan renews on another day.

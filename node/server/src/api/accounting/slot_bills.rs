@@ -11,7 +11,7 @@ use reckoner_sdk::wire::profiles::bill_profile_in;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::books::fee_shares::{fee_shares, has_late_discount};
+use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::customers::roots::Root;
 use reckoner_shard::machine::plain::issued_month::{IssuedMonth, ListedBill, MonthPages};
@@ -106,7 +106,7 @@ impl BillReader {
             None => None,
         };
         let mut amends = AmendedBills::default();
-        if has_late_discount(&body) {
+        if has_dated_discount(&body) {
             let earlier = bills.listed.iter().filter(|other| other.payer == bill.payer && other.number < bill.number);
             let earlier = earlier.map(|other| bills.month.body(other, context.catalogues.as_ref(), &mut self.writers));
             amends.fee_shares = fee_shares(&body, &earlier.collect::<Option<Vec<_>>>()?);

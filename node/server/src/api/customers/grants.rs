@@ -47,7 +47,8 @@ impl Amendments for AmendmentsService {
         let benefit = Benefit::Credit(positive("amount", &own.amount)?, stage);
         let (id, text) = (id_in(own.id)?, text_in(own.text)?);
         let effective = self.first_cycle(&own.customer, &id, &own.effective).await?;
-        let grant = ClauseGrant { id, text, benefit, effective, months: own.months };
+        let grant =
+            ClauseGrant { id, text, benefit, effective, months: own.months, requested_at: Some(caller::now(&self.0)) };
         self.grant(&caller, &own.customer, GrantRequest::Clause(grant)).await
     }
 
@@ -64,7 +65,7 @@ impl Amendments for AmendmentsService {
         let months = (!own.forever).then_some(own.months.unwrap_or(1));
         let (id, text) = (id_in(own.id)?, text_in(own.text)?);
         let effective = self.first_cycle(&own.customer, &id, &own.effective).await?;
-        let grant = ClauseGrant { id, text, benefit, effective, months };
+        let grant = ClauseGrant { id, text, benefit, effective, months, requested_at: None };
         self.grant(&caller, &own.customer, GrantRequest::Clause(grant)).await
     }
 
@@ -246,7 +247,8 @@ async fn prepare(
 }
 
 fn reply_of(GrantSummary { clause, effective, until, amount, .. }: GrantSummary, currency: Currency) -> GrantReply {
-    let [effective, until] = [effective, until].map(|cycle| cycle.map(|cycle| cycle.to_string()).unwrap_or_default());
+    let effective = effective.map(|cycle| cycle.to_string()).unwrap_or_default();
+    let until = until.map(|end| end.to_string()).unwrap_or_default();
     GrantReply {
         clause,
         effective,

@@ -9,7 +9,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::body::codec;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::fee_shares::{FeeShares, credited_cycles, fee_shares, has_late_discount};
+use reckoner_shard::books::fee_shares::{FeeShares, credited_cycles, fee_shares, has_dated_discount};
 use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::books::revenue::RevenueSums;
 use reckoner_shard::machine::invoicing::contents::ContentId;
@@ -87,7 +87,7 @@ impl<'a> RevenueReader<'a> {
     async fn by_itself(&self, data: &SlotData, cycle: CycleId, bill: &BillKey) -> Option<(BillBody, FeeShares)> {
         let body = self.documents(data, (cycle, bill), |number| number == bill.2).await?.pop()?;
         let mut earlier = Vec::new();
-        if has_late_discount(&body) {
+        if has_dated_discount(&body) {
             earlier = self.documents(data, (cycle, bill), |number| number < bill.2).await?;
         }
         // The loss of an old bill must not keep later ones out of the totals.
@@ -164,7 +164,7 @@ fn in_bulk(
                 let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
                 month.body(listed, context.catalogues.as_ref(), writers)
             };
-            let stands_alone = |body: &BillBody| !has_late_discount(body) && credited_cycles(body).is_empty();
+            let stands_alone = |body: &BillBody| !has_dated_discount(body) && credited_cycles(body).is_empty();
             if body().filter(stands_alone).and_then(|body| recent.add(context, &body, &FeeShares::new())).is_none() {
                 others.push((cycle, bill));
             }

@@ -151,3 +151,8 @@ fn age_changes_no_call_and_no_automatic_action() {
 fn customers_leave_without_losing_charges_or_leaking_data() {
     run("test_offboarding");
 }
+
+#[test]
+fn a_quote_is_the_bill() {
+    run("test_quotes");
+}

@@ -111,7 +111,9 @@ class OpenItems(PriceListTest):
         self.shop.run("customers coupon acme --id sorry --amount 30 --effective 2026-07")
         for cycle in ("2026-07", "2026-08"):
             self.close("acme", cycle)
-        late = self.shop.request(f"POST {ACME}/coupons", {"id": "late", "percent": 10})
+        rejected = self.shop.attempt("customers coupon acme --id late --percent 10")
+        self.assertIn("set `effective` to 2027-07", rejected.stderr)
+        late = self.shop.request(f"POST {ACME}/coupons", {"id": "late", "percent": 10, "effective": "2026-10"})
         self.assertIn("before its renewal on 2027-07-01", json.dumps(late["warnings"]))
         self.shop.run("subscriptions end --customer acme --from 2026-09-01")
         self.close("acme", "2026-09")
@@ -170,14 +172,15 @@ class OpenItems(PriceListTest):
         self.shop.run("cycles close --all --cycle 2026-08")
         self.shop.await_balance("acme", "600")
 
-    def test_a_coupon_can_wait_for_the_first_charge(self):
+    def test_a_coupon_waits_for_the_first_charge(self):
         self.sign_up("--plan trial")
-        early = self.shop.request(f"POST {ACME}/coupons", {"id": "early", "percent": 10, "effective": "2026-07"})
-        self.assertIn("first_charge", json.dumps(early["warnings"]))
-        for verdict in ("changed", "same"):
-            reply = self.shop.request(f"POST {ACME}/coupons", {"id": "hi", "percent": 50, "effective": "first_charge"})
-            self.assertEqual((reply["verdict"], reply["effective"], reply["warnings"]), (verdict, "2026-08", []))
-        self.assertEqual(self.estimate("acme", "2026-08"), "60.00")
+        for name, effective in (("early", "2026-07"), ("hi", "first_charge")):
+            for verdict in ("changed", "same"):
+                coupon = {"id": name, "percent": 50, "months": 6, "effective": effective}
+                reply = self.shop.request(f"POST {ACME}/coupons", coupon)
+                self.assertEqual((reply["verdict"], reply["effective"], reply["warnings"]), (verdict, "2026-08", []))
+        # Half of the year's 100 is covered twice: 100 x 0.75 x 0.75 x 1.2.
+        self.assertEqual(self.estimate("acme", "2026-08"), "67.50")
 
     def test_a_fixed_discount_that_restarts_before_the_renewal_is_warned_of(self):
         self.apply(yearly("deal", "365", discounts=[{"id": "off", "amount": "5"}]))

@@ -178,7 +178,7 @@ pub struct Verdict {
 }
 
 /// The documents of a fold.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Documents<'a> {
     pub hierarchy: &'a HierarchyDocument,
     pub catalogue: &'a CatalogueDocument,

@@ -14,10 +14,9 @@ use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_plan::{Audience, PlanDocument};
-use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use crate::bundle::{Bundle, BundledBill, BundledTerms, Documents, FORMAT};
+use crate::draft_dates::{moved_catalogue, moved_contract, with_new_terms};
 
 /// The causes of a difference that are named, the largest first.
 const CAUSES_MAX: usize = 5;
@@ -109,10 +108,9 @@ impl Proposal {
         let catalogue =
             self.catalogue_for(customer, &bundle.catalogue.name).map(|own| as_of(own, &bundle.catalogue, cycle));
         let contract = self.contracts.iter().filter(|own| own.root == *customer).max_by_key(|own| own.effective);
-        let contract = contract.map(|own| {
-            let (effective, starts) = (own.effective.min(cycle), own.starts.map(|starts| starts.min(cycle)));
-            with_grants(ContractDocument { effective, starts, ..own.clone() }, bundle.contract.as_ref())
-        });
+        let calendar = bundle.hierarchy.cycles.calendar().unwrap_or_default();
+        let contract =
+            contract.map(|draft| with_grants(moved_contract(draft, cycle, &calendar), bundle.contract.as_ref()));
         let contract = contract.transpose()?;
         let hierarchy = self.hierarchies.iter().rfind(|own| own.root == *customer && !own.partial);
         let before = bundle.fold(bundle.documents())?;
@@ -139,16 +137,8 @@ impl Proposal {
 
 /// A proposed catalogue as if it had replaced the `current` one by a cycle.
 pub fn as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: CycleId) -> CatalogueDocument {
-    let (effective, plans) = (proposed.effective.min(cycle), with_new_terms(&proposed.plans, &current.plans));
-    CatalogueDocument { effective, plans, shared: shared_as_of(proposed, current, cycle), ..proposed.clone() }
-}
-
-/// The shared terms of a proposed catalogue, as if its new versions had started by a cycle.
-#[doc(hidden)]
-pub fn shared_as_of(proposed: &CatalogueDocument, current: &CatalogueDocument, cycle: CycleId) -> Vec<SharedTerms> {
-    let applies = |terms: &&SharedTerms| terms.effective <= cycle || !current.shared.contains(terms);
-    let started = |terms: &SharedTerms| SharedTerms { effective: terms.effective.min(cycle), ..terms.clone() };
-    proposed.shared.iter().filter(applies).map(started).collect()
+    let plans = with_new_terms(&proposed.plans, |plan| !current.plans.contains(plan), cycle);
+    CatalogueDocument { plans, ..moved_catalogue(proposed, current, cycle) }
 }
 
 /// Compares a customer's bills under two sets of documents, by payer and currency.
@@ -175,19 +165,6 @@ pub fn effect_rows(customer: &AccountId, before: &[BillBody], after: &[BillBody]
         }
     });
     rows.collect()
-}
-
-/// Versions of plans, with the terms of a new version in all earlier ones, unless it spares their subscribers. A cycle
-/// then shows what the new terms cost for good, without what the change itself settles once.
-fn with_new_terms(proposed: &[PlanDocument], known: &[PlanDocument]) -> Vec<PlanDocument> {
-    let new: Vec<_> = proposed.iter().filter(|own| own.audience != Audience::New && !known.contains(own)).collect();
-    let renewed = |plan: &PlanDocument| {
-        let later = new.iter().filter(|own| own.name == plan.name && own.effective > plan.effective);
-        let terms = later.max_by_key(|own| own.effective).map_or(plan, |own| own);
-        let PlanDocument { fees, allowances, prices, discounts, trial, .. } = terms.clone();
-        PlanDocument { fees, allowances, prices, discounts, trial, ..plan.clone() }
-    };
-    proposed.iter().map(renewed).collect()
 }
 
 /// The prices and clauses that come to something else in the second bill than in the first.

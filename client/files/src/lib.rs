@@ -10,6 +10,7 @@ pub mod compare;
 pub mod customer_rows;
 pub mod db8d293;
 pub mod documents;
+pub mod draft_dates;
 pub mod effect;
 pub mod import;
 pub mod input;
@@ -24,6 +25,7 @@ pub mod old_bill;
 pub mod originals;
 #[doc(hidden)]
 pub mod partition;
+pub mod replay;
 pub mod rows;
 pub mod schema;
 mod shared_terms;

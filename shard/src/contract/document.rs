@@ -402,9 +402,10 @@ impl ClauseDocument {
         })
     }
 
+    /// `effective` and `until`.
     #[doc(hidden)]
-    pub fn effective_mut(&mut self) -> &mut Option<CycleOrDay> {
-        of_any_clause!(self, |clause| &mut clause.effective)
+    pub fn dates_mut(&mut self) -> [&mut Option<CycleOrDay>; 2] {
+        of_any_clause!(self, |clause| [&mut clause.effective, &mut clause.until])
     }
 }
 

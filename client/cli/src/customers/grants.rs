@@ -21,7 +21,7 @@ pub enum GrantCommand {
         /// Amount of the credit before tax, in the catalogue's currency
         #[arg(long)]
         amount: String,
-        /// Number of billing cycles after which the credit expires. By default, it never expires
+        /// Number of months after which the credit expires. By default, it never expires
         #[arg(long, value_name = "NUMBER")]
         months: Option<u32>,
         /// Apply the credit before coupons and prepayments, or after all discounts and fees
@@ -38,7 +38,7 @@ pub enum GrantCommand {
         /// Amount to take off in each billing cycle, in the catalogue's currency
         #[arg(long)]
         amount: Option<String>,
-        /// Number of billing cycles that the coupon lasts. Defaults to 1
+        /// Number of paid months that the coupon covers. Defaults to 1
         #[arg(long, value_name = "NUMBER")]
         months: Option<u32>,
         /// Give the coupon no end
@@ -103,8 +103,8 @@ pub struct ClauseArguments {
     /// Description on the bill. Defaults to the ID
     #[arg(long)]
     pub text: Option<String>,
-    /// First billing cycle, such as 2026-09, or first_charge to wait until a trial has ended. Defaults to the current
-    /// cycle
+    /// Earliest billing cycle, such as 2026-09, or first_charge to wait until a trial has ended. Defaults to the current
+    /// cycle. A coupon with an end always waits for the first charge
     #[arg(long, value_name = "CYCLE")]
     pub effective: Option<String>,
 }

@@ -1,22 +1,29 @@
-//! `simulate --against`: what a cycle really counted, priced under other documents, and the difference to its bills by
+//! `simulate --against`: a customer's real usage of some cycles, priced under drafts, and the difference to its bills by
 //! account and by what made the lines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 use std::path::PathBuf;
+use std::str::FromStr;
 
-use reckoner_files::bundle::{BundledBill, Documents};
+use reckoner_files::bundle::{Bundle, BundledBill, Documents};
 use reckoner_files::documents::{Document, SourceDocument, expand, read_files};
-use reckoner_files::effect::with_grants;
-use reckoner_files::effect::{add, by_maker, shared_as_of};
+use reckoner_files::draft_dates::{moved_catalogue, moved_contract};
+use reckoner_files::effect::{add, by_maker, with_grants};
+use reckoner_files::replay::Replay;
+use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::invoicing::kind::Kind;
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
@@ -25,13 +32,35 @@ use super::verify::fetch;
 use crate::output::Out;
 use crate::{Exit, Globals};
 
+/// Consecutive billing cycles, with both ends.
+#[derive(Clone, Copy, Debug)]
+pub struct CycleRange {
+    pub first: CycleId,
+    pub last: CycleId,
+}
+
+impl FromStr for CycleRange {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<CycleRange, Self::Err> {
+        let (first, last) = text.split_once("..").unwrap_or((text, text));
+        match (first.parse(), last.parse()) {
+            (Ok(first), Ok(last)) if first <= last => Ok(CycleRange { first, last }),
+            (Ok(_), Ok(_)) => Err("the range ends before it starts; put the earlier cycle first"),
+            _ => Err("use a billing cycle such as 2026-09, or a range such as 2026-01..2026-12"),
+        }
+    }
+}
+
 /// What `simulate --against -o json` prints.
 #[derive(Serialize)]
 struct Against {
     customer: AccountId,
     cycle: CycleId,
+    last_cycle: CycleId,
     currency: String,
     payers: Vec<Difference>,
+    cycles: Vec<Difference>,
     accounts: Vec<Difference>,
     /// By price, pool or clause.
     made_by: Vec<Difference>,
@@ -41,18 +70,29 @@ struct Against {
 /// An amount in the cluster's bills and in the simulated ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Difference {
-    /// An account, or `price ID`, `pool ID`, `clause ID`, `rounding`.
+    /// A cycle, an account, or `price ID`, `pool ID`, `clause ID`, `rounding`.
     what: String,
     billed: Money,
     simulated: Money,
     difference: Money,
 }
 
+/// The bills of all compared cycles.
+#[derive(Default)]
+struct Comparison {
+    billed: Vec<BillBody>,
+    /// The same usage under the cluster's documents.
+    folded: Vec<BillBody>,
+    simulated: Vec<BillBody>,
+    issued: usize,
+    counters: usize,
+}
+
 /// Runs `simulate --against`.
 pub async fn run(
     files: &[PathBuf],
     customer: &AccountId,
-    cycle: CycleId,
+    cycles: CycleRange,
     globals: &Globals,
     out: &Out,
 ) -> Result<Exit, Error> {
@@ -62,43 +102,44 @@ pub async fn run(
         return Err(Error::invalid("the files above have errors; nothing was simulated"));
     }
 
-    // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
-    client.complete_plans(&mut placed, cycle).await?;
-    let bundle = fetch(&client, customer, None, cycle, false).await?.rated()?;
+    client.complete_plans(&mut placed, cycles.first).await?;
+    client.complete_customers(&mut placed).await?;
+    let first = fetch(&client, customer, None, cycles.first, false).await?.rated()?;
+    let drafts = Drafts::choose(&placed, customer)?.moved_to(&first, &client, out).await?;
+    let (currency, mut warnings) = (first.catalogue.currency, drafts.contract_problems(&first));
+
+    // The earlier cycles of a contract use up its credits and count towards its years.
+    let start = drafts.contract.as_ref().map_or(cycles.first, |contract| contract.effective);
+    let start = start.max(first.hierarchy.cycles.first).min(cycles.first);
+    if start < cycles.first {
+        out.say(&format!("the contract takes effect in {start}; the simulation carries its balances from that cycle"));
+    }
+    let (mut replay, mut comparison, mut first) = (Replay::default(), Comparison::default(), Some(first));
+    for cycle in successors(Some(start), |cycle| (*cycle < cycles.last).then(|| cycle.next())) {
+        let bundle = match first.take_if(|first| first.cycle == cycle) {
+            Some(first) => first,
+            None => fetch(&client, customer, None, cycle, false).await?.rated()?,
+        };
+        let [folded, simulated] = drafts.price(&bundle, &mut replay, &mut warnings)?;
+        if cycle >= cycles.first {
+            comparison.billed.extend(billed(&client, &bundle).await?);
+            comparison.folded.extend(folded);
+            comparison.simulated.extend(simulated);
+            comparison.issued += bundle.bills.iter().filter(|bill| bill.issued_at_ns.is_some()).count();
+            comparison.counters += bundle.counters.len();
+        }
+    }
+    warnings.iter().for_each(|warning| out.warn(warning));
+    comparison.show(customer, cycles, currency, out);
+    Ok(Exit::Ok)
+}
+
+/// What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
+async fn billed(client: &Client, bundle: &Bundle) -> Result<Vec<BillBody>, Error> {
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
-    let mut own = choose(&placed, customer, cycle, out)?;
-    own.contract = own.contract.map(|contract| with_grants(contract, bundle.contract.as_ref())).transpose()?;
-    own.catalogue.iter_mut().for_each(|own| own.shared = shared_as_of(own, &bundle.catalogue, cycle));
-    let documents = Documents {
-        hierarchy: own.hierarchy.as_ref().unwrap_or(&bundle.hierarchy),
-        catalogue: own.catalogue.as_ref().unwrap_or(&bundle.catalogue),
-        contract: own.contract.as_ref().or(bundle.contract.as_ref()),
-    };
-    let currency = documents.catalogue.currency;
-    if currency != bundle.catalogue.currency {
-        return Err(Error::invalid(format!(
-            "the bills for {cycle} are priced in {}, but the catalogue in your files uses the currency {currency}; use \
-             a catalogue priced in {}",
-            bundle.catalogue.currency, bundle.catalogue.currency
-        )));
-    }
-
-    for (meter, attribute) in added_attributes(&bundle.catalogue, documents.catalogue) {
-        out.warn(&format!(
-            "meter {meter} did not record `{attribute}` in {cycle}, so prices that match on it apply to none of that \
-             usage, and the simulated amount can be too low"
-        ));
-    }
-
-    // What the documents change is the difference of two folds of the same counters. The bills may have come in parts,
-    // where later ones went on with a contract year, and refunds are beside them.
-    let folded = bundle.fold(bundle.documents())?;
-    let simulated = bundle.fold(documents)?;
-
-    // What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
     if bundle.bills.is_empty() || bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
-        match client.estimate(customer, None, Some(cycle), proto::BillForm::Canonical).await {
+        match client.estimate(&bundle.customer, None, Some(bundle.cycle), proto::BillForm::Canonical).await {
             Ok(reply) => {
                 for bill in reply.bills.iter().filter(|bill| bill.kind != Kind::Correction.name()) {
                     billed.push(body_of(bill)?);
@@ -108,45 +149,68 @@ pub async fn run(
             Err(error) => return Err(error),
         }
     }
+    Ok(billed)
+}
 
-    // What is paid in another currency than the catalogue's has that beside the payer.
-    let payer = |body: &BillBody| match &body.exchange {
-        Some(exchange) => format!("{} {}", body.payer, exchange.to),
-        None => body.payer.to_string(),
-    };
-    let payable = |bodies: &[BillBody]| {
-        let mut sums = BTreeMap::new();
-        bodies.iter().for_each(|body| add(&mut sums, payer(body), body.payable));
-        sums
-    };
-    let payers = differences([payable(&billed), payable(&folded), payable(&simulated)]);
-    let accounts = differences([&billed, &folded, &simulated].map(|bodies| by_account(bodies)));
-    let made_by = differences([&billed, &folded, &simulated].map(|bodies| by_maker(bodies)));
+impl Comparison {
+    fn show(&self, customer: &AccountId, CycleRange { first, last }: CycleRange, currency: Currency, out: &Out) {
+        // What the documents change is the difference of two folds of the same counters. The bills may have come in
+        // parts, where later ones went on with a contract year, and refunds are beside them.
+        let sides = [&self.billed[..], &self.folded, &self.simulated];
+        let payers = differences(sides.map(|bodies| payable(bodies, |body| body.payer.to_string())));
+        let cycles = differences(sides.map(|bodies| payable(bodies, |body| body.cycle.to_string())));
+        let (accounts, made_by) = (differences(sides.map(by_account)), differences(sides.map(by_maker)));
 
-    if out.is_json() {
-        let bills = simulated.iter().map(BillRow::simulated).collect();
-        let (customer, currency) = (customer.clone(), currency.to_string());
-        out.json(&Against { customer, cycle, currency, payers, accounts, made_by, bills });
-        return Ok(Exit::Ok);
+        if out.is_json() {
+            let bills = self.simulated.iter().map(BillRow::simulated).collect();
+            let (customer, currency, cycle, last_cycle) = (customer.clone(), currency.to_string(), first, last);
+            return out.json(&Against {
+                customer,
+                cycle,
+                last_cycle,
+                currency,
+                payers,
+                cycles,
+                accounts,
+                made_by,
+                bills,
+            });
+        }
+
+        let by_cycle = (first < last).then_some(("cycle", cycles));
+        for (name, rows) in
+            [("source", made_by), ("account", accounts)].into_iter().chain(by_cycle).chain([("payer", payers)])
+        {
+            let rows = rows.into_iter().map(|row| {
+                let sign = if row.difference > Money::ZERO { "+" } else { "" };
+                let difference = format!("{sign}{}", row.difference.digits(currency));
+                vec![row.what, row.billed.digits(currency), row.simulated.digits(currency), difference]
+            });
+            out.table(&[name, "billed", "simulated", "difference"], &[1, 2, 3], rows.collect());
+            out.line("");
+        }
+        let status = match self.issued {
+            issued if issued == self.billed.len() => "issued bills",
+            0 => "estimate",
+            _ => "issued bills and the estimate",
+        };
+        let cycles = if first < last { format!("cycles {first} to {last}") } else { format!("cycle {first}") };
+        out.say(&format!(
+            "priced {} usage counters for billing {cycles} in {currency}, and compared the result with the {status} of \
+             customer {customer}",
+            self.counters
+        ));
     }
+}
 
-    for (name, rows) in [("source", made_by), ("account", accounts), ("payer", payers)] {
-        let rows = rows.into_iter().map(|row| {
-            let sign = if row.difference > Money::ZERO { "+" } else { "" };
-            let difference = format!("{sign}{}", row.difference.digits(currency));
-            vec![row.what, row.billed.digits(currency), row.simulated.digits(currency), difference]
-        });
-        out.table(&[name, "billed", "simulated", "difference"], &[1, 2, 3], rows.collect());
-        out.line("");
+/// The payable amounts by the `name` of their bills. Another currency than the catalogue's stands beside the name.
+fn payable(bodies: &[BillBody], name: impl Fn(&BillBody) -> String) -> BTreeMap<String, Money> {
+    let mut sums = BTreeMap::new();
+    for body in bodies {
+        let currency = body.exchange.as_ref().map(|exchange| format!(" {}", exchange.to)).unwrap_or_default();
+        add(&mut sums, name(body) + &currency, body.payable);
     }
-    let issued = bundle.bills.iter().filter(|bill| bill.issued_at_ns.is_some()).count();
-    let status = if issued == billed.len() { "issued bills" } else { "estimate" };
-    out.say(&format!(
-        "priced {} usage counters for billing cycle {cycle} in {currency}, and compared the result with the {status} \
-         of customer {customer}",
-        bundle.counters.len()
-    ));
-    Ok(Exit::Ok)
+    sums
 }
 
 /// Each attribute that a meter of `billed` gains in `proposed`, with the meter's id.
@@ -162,56 +226,102 @@ fn added_attributes<'a>(billed: &CatalogueDocument, proposed: &'a CatalogueDocum
 
 /// What the files say in place of the cluster's documents.
 #[derive(Default)]
-struct Own {
-    hierarchy: Option<reckoner_shard::account::document::HierarchyDocument>,
+struct Drafts {
+    hierarchy: Option<HierarchyDocument>,
     catalogue: Option<CatalogueDocument>,
-    contract: Option<reckoner_shard::contract::document::ContractDocument>,
+    contract: Option<ContractDocument>,
 }
 
-fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
-    let mut own = Own::default();
-    let second = |kind: &str| Error::invalid(format!("the files contain two documents of kind {kind}; pass only one"));
-    let other = |kind: &str, name: &AccountId| {
-        Error::invalid(format!(
-            "the {kind} in the files is for customer '{name}', not for '{customer}'; pass the {kind} of '{customer}'"
-        ))
-    };
-    for placed in placed {
-        match &placed.document {
-            Document::Hierarchy(document) => {
-                if document.root != *customer {
-                    return Err(other("hierarchy", &document.root));
+impl Drafts {
+    fn choose(placed: &[SourceDocument], customer: &AccountId) -> Result<Drafts, Error> {
+        let mut drafts = Drafts::default();
+        for placed in placed {
+            let (kind, root, is_second) = match &placed.document {
+                Document::Plan(_) | Document::Shared(_) => continue,
+                Document::Hierarchy(draft) => {
+                    ("Hierarchy", &draft.root, drafts.hierarchy.replace(*draft.clone()).is_some())
                 }
-                own.hierarchy.replace((**document).clone()).map_or(Ok(()), |_| Err(second("Hierarchy")))?;
-            }
-            Document::Plan(_) | Document::Shared(_) => (),
-            Document::Catalogue(document) => {
-                let mut document = (**document).clone();
-                document.effective = moved(document.effective, cycle, "catalogue", out);
-                own.catalogue.replace(document).map_or(Ok(()), |_| Err(second("Catalogue")))?;
-            }
-            Document::Contract(document) => {
-                if document.root != *customer {
-                    return Err(other("contract", &document.root));
+                Document::Catalogue(draft) => {
+                    ("Catalogue", customer, drafts.catalogue.replace(*draft.clone()).is_some())
                 }
-                let mut document = (**document).clone();
-                document.effective = moved(document.effective, cycle, "contract", out);
-                own.contract.replace(document).map_or(Ok(()), |_| Err(second("Contract")))?;
+                Document::Contract(draft) => {
+                    ("Contract", &draft.root, drafts.contract.replace(*draft.clone()).is_some())
+                }
+            };
+            if root != customer {
+                let kind = kind.to_lowercase();
+                return Err(Error::invalid(format!(
+                    "the {kind} in the files is for customer '{root}', not for '{customer}'; pass the {kind} of \
+                     '{customer}'"
+                )));
+            }
+            if is_second {
+                return Err(Error::invalid(format!("the files contain two documents of kind {kind}; pass only one")));
             }
         }
+        Ok(drafts)
     }
-    Ok(own)
-}
 
-/// A document that begins later is taken as if it began with the cycle: that is the question.
-fn moved(effective: CycleId, cycle: CycleId, kind: &str, out: &Out) -> CycleId {
-    if effective > cycle {
-        out.say(&format!(
-            "the {kind} takes effect in {effective}; the simulation treats it as effective from {cycle}, the simulated \
-             cycle"
-        ));
+    /// A draft that begins later is taken as if it began with the `first` cycle: that is the question.
+    async fn moved_to(mut self, first: &Bundle, client: &Client, out: &Out) -> Result<Drafts, Error> {
+        let cycle = first.cycle;
+        let tell = |kind: &str, effective: CycleId| {
+            if effective > cycle {
+                out.say(&format!(
+                    "the {kind} takes effect in {effective}; the simulation treats it as effective from {cycle}, and \
+                     moves its later dates by as many months"
+                ));
+            }
+        };
+        if let Some(catalogue) = &mut self.catalogue {
+            tell("catalogue", catalogue.effective);
+            let stored = client.newest_catalogue(&catalogue.name).await?;
+            *catalogue = moved_catalogue(catalogue, stored.as_ref().unwrap_or(&first.catalogue), cycle);
+        }
+        if let Some(contract) = &mut self.contract {
+            tell("contract", contract.effective);
+            *contract = moved_contract(contract, cycle, &first.hierarchy.cycles.calendar().unwrap_or_default());
+        }
+        Ok(self)
     }
-    effective.min(cycle)
+
+    /// The terms that the catalogue of the `first` cycle cannot price, such as a later plan. A fold leaves them out.
+    fn contract_problems(&self, first: &Bundle) -> BTreeSet<String> {
+        let catalogue = Catalogue::read(self.catalogue.as_ref().unwrap_or(&first.catalogue)).ok();
+        let problems = self.contract.iter().flat_map(|contract| contract.check(catalogue.as_ref(), None));
+        let errors = problems.filter(|problem| problem.is_error());
+        errors.map(|problem| format!("the contract does not fit the catalogue of {}: {problem}", first.cycle)).collect()
+    }
+
+    /// The bills of a cycle under the cluster's documents, and under the drafts.
+    fn price(
+        &self,
+        bundle: &Bundle,
+        replay: &mut Replay,
+        warnings: &mut BTreeSet<String>,
+    ) -> Result<[Vec<BillBody>; 2], Error> {
+        let catalogue = self.catalogue.as_ref().filter(|catalogue| catalogue.effective <= bundle.cycle);
+        let (catalogue, cycle, billed) =
+            (catalogue.unwrap_or(&bundle.catalogue), bundle.cycle, bundle.catalogue.currency);
+        if catalogue.currency != billed {
+            return Err(Error::invalid(format!(
+                "the bills for {cycle} are priced in {billed}, but the catalogue in your files uses the currency {}; \
+                 use a catalogue priced in {billed}",
+                catalogue.currency
+            )));
+        }
+        for (meter, attribute) in added_attributes(&bundle.catalogue, catalogue) {
+            warnings.insert(format!(
+                "meter {meter} did not record `{attribute}` in {cycle}, so prices that match on it apply to none of \
+                 that usage, and the simulated amount can be too low"
+            ));
+        }
+
+        let contract = self.contract.clone().map(|draft| with_grants(draft, bundle.contract.as_ref())).transpose()?;
+        let hierarchy = self.hierarchy.as_ref().unwrap_or(&bundle.hierarchy);
+        let contract = contract.as_ref().or(bundle.contract.as_ref());
+        replay.next_cycle(bundle, Documents { hierarchy, catalogue, contract })
+    }
 }
 
 fn by_account(bodies: &[BillBody]) -> BTreeMap<String, Money> {

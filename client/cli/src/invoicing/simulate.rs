@@ -21,7 +21,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
 
-use super::against;
+use super::against::{self, CycleRange};
 use super::bill_table::{By, Envelope, show_bill};
 use super::bills::BillRow;
 use super::printed::read_billed;
@@ -45,9 +45,9 @@ pub struct Simulate {
     #[arg(long, required_unless_present = "against", conflicts_with = "against")]
     pub cycle: Option<CycleId>,
     /// Fetch this billing cycle's actual usage from the cluster, price it with the local files, and compare the result
-    /// with the cycle's bills
+    /// with the cycle's bills. With --customer, this can be a range such as 2026-01..2026-12
     #[arg(long, value_name = "CYCLE")]
-    pub against: Option<CycleId>,
+    pub against: Option<CycleRange>,
     /// Customer whose actual usage is priced in the simulation. Requires --against. Defaults to all customers
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
     pub customer: Option<AccountId>,
@@ -91,8 +91,13 @@ struct SimulateReport {
 /// Runs `simulate`. Exit 1 where a line of usage was refused; the bills of the rest are printed all the same.
 pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
-        (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
-        (Some(cycle), None, ..) => super::total_effect::run(&arguments.files, cycle, globals, out).await,
+        (Some(cycles), Some(customer), ..) => against::run(&arguments.files, customer, cycles, globals, out).await,
+        (Some(CycleRange { first, last }), None, ..) if first == last => {
+            super::total_effect::run(&arguments.files, first, globals, out).await
+        }
+        (Some(_), None, ..) => Err(Error::invalid(
+            "a range of billing cycles needs --customer; to compare all customers, pass one cycle to --against",
+        )),
         (_, _, Some(cycle), usage) => of_files(arguments, cycle, usage.as_deref(), out),
         _ => Err(Error::invalid("'simulate' requires either --cycle or --against")),
     }

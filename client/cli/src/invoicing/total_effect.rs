@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use reckoner_files::documents::{expand, read_files};
+use reckoner_files::documents::{Document, expand, read_files};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CurrencyEffect, EffectRow, EffectSummary, TotalEffectRequest};
 use reckoner_shard::base::time::CycleId;
@@ -26,6 +26,17 @@ pub async fn run(files: &[PathBuf], cycle: CycleId, globals: &Globals, out: &Out
     let text = Vec::from_iter(texts.into_values()).join("\n---\n");
     let request = TotalEffectRequest { text: text.into(), cycle: cycle.to_string(), top: 0 };
     let client = globals.connect().await?;
+    for placed in &documents {
+        if let Document::Contract(contract) = &placed.document
+            && contract.effective < cycle
+        {
+            out.warn(&format!(
+                "the contract of '{}' starts before {cycle}, but is priced with the balances that the real bills have \
+                 left; to price its earlier cycles too, pass --customer",
+                contract.root
+            ));
+        }
+    }
     let mut totals = client.total_effect(request).await?;
     while let Some(summary) = totals.message().await.map_err(|status| Error::from_status(&status))? {
         if summary.done {

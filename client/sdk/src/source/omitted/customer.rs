@@ -95,7 +95,8 @@ fn continue_clauses(contract: &mut ContractDocument, previous: ContractDocument)
         };
         let has_ended = clause.heading().until.is_some_and(|until| until.after() <= first);
         if (is_same_total || has_ended) && began.first() < first {
-            clause.effective_mut().get_or_insert(began);
+            let [effective, _] = clause.dates_mut();
+            effective.get_or_insert(began);
         }
 
         let begins = clause.heading().effective.map_or(first, CycleOrDay::first);

@@ -79,6 +79,7 @@ class Quotes(PriceListTest):
         self.assertEqual(self.quote(QUARTER, plan("pro", "2027-01-01", "40", **{"for": "all"})), [340] * 3)
         draft = shared | {"effective": "2027-01", "clauses": [percent("10", effective="2027-02")]}
         self.assertEqual(self.quote(QUARTER, draft), [330, 297, 297])
+        self.assertEqual([self.quote(month, shared | {"clauses": [CREDIT]})[0] for month in MONTHS], [0, 260, 330])
 
     def test_a_draft_replaces_the_balance_that_real_bills_have_used(self):
         self.bill(contract("2026-07", CREDIT))

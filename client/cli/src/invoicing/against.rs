@@ -110,10 +110,9 @@ pub async fn run(
     let (currency, mut warnings) = (first.catalogue.currency, drafts.contract_problems(&first));
 
     // The earlier cycles of a contract use up its credits and count towards its years.
-    let start = drafts.contract.as_ref().map_or(cycles.first, |contract| contract.effective);
-    let start = start.max(first.hierarchy.cycles.first).min(cycles.first);
+    let start = drafts.start.unwrap_or(cycles.first).max(first.hierarchy.cycles.first).min(cycles.first);
     if start < cycles.first {
-        out.say(&format!("the contract takes effect in {start}; the simulation carries its balances from that cycle"));
+        out.say(&format!("the draft takes effect in {start}; the simulation carries its balances from that cycle"));
     }
     let (mut replay, mut comparison, mut first) = (Replay::default(), Comparison::default(), Some(first));
     for cycle in successors(Some(start), |cycle| (*cycle < cycles.last).then(|| cycle.next())) {
@@ -230,6 +229,8 @@ struct Drafts {
     hierarchy: Option<HierarchyDocument>,
     catalogue: Option<CatalogueDocument>,
     contract: Option<ContractDocument>,
+    /// The first cycle of the contract or of new shared terms, once they are moved.
+    start: Option<CycleId>,
 }
 
 impl Drafts {
@@ -276,11 +277,15 @@ impl Drafts {
         if let Some(catalogue) = &mut self.catalogue {
             tell("catalogue", catalogue.effective);
             let stored = client.newest_catalogue(&catalogue.name).await?;
-            *catalogue = moved_catalogue(catalogue, stored.as_ref().unwrap_or(&first.catalogue), cycle);
+            let stored = stored.as_ref().unwrap_or(&first.catalogue);
+            *catalogue = moved_catalogue(catalogue, stored, cycle);
+            let new = catalogue.shared.iter().filter(|terms| !stored.shared.contains(terms));
+            self.start = new.map(|terms| terms.effective).min();
         }
         if let Some(contract) = &mut self.contract {
             tell("contract", contract.effective);
             *contract = moved_contract(contract, cycle, &first.hierarchy.cycles.calendar().unwrap_or_default());
+            self.start = self.start.into_iter().chain([contract.effective]).min();
         }
         Ok(self)
     }

@@ -70,7 +70,7 @@ export interface GrantReply {
   clause: string;
   /** The first billing cycle of the clause. Empty if the grant was removed. */
   effective: string;
-  /** The billing cycle at which the clause ends, exclusive. Empty if it has no end. */
+  /** The billing cycle or the day at which the clause ends, exclusive. Empty if it has no end. */
   until: string;
   /** Decimal amount of the clause, including all top-ups and any part already used. Absent for a percentage. */
   amount?: Decimal;
@@ -3345,7 +3345,10 @@ export class Api {
     text?: string;
     /** The first billing cycle, such as `2026-09`. Defaults to the current cycle. */
     effective?: string;
-    /** The number of billing cycles after which the credit expires. By default, it never expires. */
+    /**
+     * The number of months after which the credit expires, counted from today or from the start of another
+     * `effective` cycle. By default, it never expires.
+     */
     months?: number;
     /**
      * `before` (default) applies the credit before coupons and prepayments. `after` applies it after all discounts
@@ -3373,11 +3376,12 @@ export class Api {
     /** The description on the bill. Defaults to `id`. */
     text?: string;
     /**
-     * The first billing cycle, such as `2026-09`. Defaults to the current cycle. With `first_charge`, the coupon
-     * starts in the cycle of the first paid day, so that a trial does not use it up.
+     * The earliest billing cycle, such as `2026-09`. Defaults to the current cycle. A coupon with `months` waits
+     * for the first charge of a fee, so that a trial does not use it up. With `first_charge`, one without an end
+     * waits too.
      */
     effective?: string;
-    /** The number of billing cycles that the coupon lasts. Defaults to 1. */
+    /** The number of paid months that the coupon covers. Defaults to 1. */
     months?: number;
     /** If true, the coupon has no end. Cannot be combined with `months`. */
     forever?: boolean;

@@ -52,8 +52,8 @@ export function CouponForm({ of: { customer, currency } }: Props) {
     const effect = (
       <p>
         “{text}” will take <strong>{kind === "percent" ? `${size}\u00a0%` : amountIn(size, currency)}</strong> off the
-        usage and plan fees of {customer} in each billing cycle, from the current one,{" "}
-        {months ? `for ${count(Number(months), "cycle")}` : "without an end"}.
+        usage and plan fees of {customer} each month,{" "}
+        {months ? `for ${count(Number(months), "paid month")}` : "from the current cycle and without an end"}.
       </p>
     );
     return { fields: { customer, id, [kind]: size, text, ...duration }, effect };

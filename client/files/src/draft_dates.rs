@@ -25,7 +25,7 @@ pub fn moved_contract(proposed: &ContractDocument, cycle: CycleId, calendar: &Ca
     contract
 }
 
-/// A proposed catalogue as if it had started by a cycle. So have the plans and shared terms that the `stored` one lacks.
+/// A proposed catalogue as if it had started by a cycle, like its plans and shared terms that are not `stored` yet.
 pub fn moved_catalogue(proposed: &CatalogueDocument, stored: &CatalogueDocument, cycle: CycleId) -> CatalogueDocument {
     let (mut catalogue, calendar) = (proposed.clone(), &Calendar::default());
     if let Some(shift) = Shift::new(proposed.effective, cycle, calendar) {

@@ -103,8 +103,8 @@ pub struct ClauseArguments {
     /// Description on the bill. Defaults to the ID
     #[arg(long)]
     pub text: Option<String>,
-    /// Earliest billing cycle, such as 2026-09, or first_charge to wait until a trial has ended. Defaults to the current
-    /// cycle. A coupon with an end always waits for the first charge
+    /// Earliest billing cycle, such as 2026-09, or first_charge to wait until a trial has ended. Defaults to the
+    /// current cycle. A coupon with an end always waits for the first charge
     #[arg(long, value_name = "CYCLE")]
     pub effective: Option<String>,
 }

@@ -1,5 +1,5 @@
-//! `simulate --against`: a customer's real usage of some cycles, priced under drafts, and the difference to its bills by
-//! account and by what made the lines.
+//! `simulate --against`: a customer's real usage of some cycles, priced under drafts, and the difference to its bills
+//! by account and by what made the lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;

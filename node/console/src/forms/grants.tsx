@@ -77,7 +77,7 @@ export function CouponForm({ of: { customer, currency } }: Props) {
         <Field label="Description (visible on bills)">
           <input name="text" maxLength={200} required />
         </Field>
-        <Field label="Billing cycles">
+        <Field label="Months">
           <input name="months" type="number" min={1} max={1200} defaultValue="1" placeholder="no end" />
         </Field>
       </div>

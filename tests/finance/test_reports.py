@@ -63,7 +63,7 @@ class ReportsTest(ShopTest):
         self.shop.open(CATALOGUE + PLAN)
         self.shop.sign_up("acme")
         self.shop.run("customers create member --plan yearly --since 2026-09-01 --close manual")
-        self.shop.run("customers coupon member --id launch --percent 25 --effective 2026-09")
+        self.shop.run("customers coupon member --id launch --percent 25 --months 12 --effective 2026-09")
         self.shop.bill("2026-09", {"acme": 1200, "member": 300})
         self.shop.run("bills refund --customer acme --bill acme-0001 --amount 20 --reason outage")
         self.shop.set_clock("2026-11-02T09:00:00")

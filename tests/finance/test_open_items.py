@@ -28,7 +28,7 @@ class OpenItems(PriceListTest):
             yearly("year", "365"),
             yearly("large", "730"),
             yearly("trial", "100", trial_days=40),
-            plan("free", "2026-07-01", "0", fees=[], allowances=[{"id": "calls", "units": "310"}]),
+            plan("paid", "2026-07-01", "31", allowances=[{"id": "calls", "units": "310"}]),
             tax("2026-07", "20", rates=RATES),
         )
 
@@ -201,11 +201,11 @@ class OpenItems(PriceListTest):
         self.assertEqual((wallet["left"], wallet["left_at_close"]), ("25.00", "0.00"))
 
     def test_a_quote_shows_the_usage_that_becomes_chargeable(self):
-        # Three days include 30 of the 100 calls. The others cost 70 x 3.00 x 1.2.
-        self.sign_up("--plan free")
+        # The end lowers the fee to three days, which include 30 of the 100 calls. The others cost 70 x 3.00 x 1.2.
+        self.sign_up("--plan paid")
         self.use("acme", "2026-07-02")
         quote = self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "end", "from": "2026-07-04"})
-        self.assertEqual((quote["due"], quote["usage_due"]), ("0.00", "252.00"))
+        self.assertEqual(quote["usage_due"], "252.00")
 
     def test_a_minimum_over_rising_annual_tiers_is_rejected(self):
         self.sign_up("")

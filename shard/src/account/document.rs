@@ -103,8 +103,8 @@ pub struct AccountDocument {
     /// month such as `2024-09`. Default: the current cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<CycleId>,
-    /// If true, the account stays when a later document omits it. Reckoner sets it for an account that a call, a move or
-    /// a partial document adds. Default: false.
+    /// If true, the account stays when a later document omits it. Reckoner sets it for an account that a call, a move
+    /// or a partial document adds. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub added_by_call: bool,
 }

@@ -9,10 +9,9 @@ use super::document_fee::{FeeDocument, is_default};
 use super::document_hours::{HoursDocument, ZoneDocument};
 use super::document_plan::PlanDocument;
 use super::document_pool::FreePoolDocument;
-use super::document_price::PriceDocument;
+use super::document_price::{PriceChange, PriceDocument};
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
-use super::price_change::PriceChange;
 use super::self_service::SelfServiceDocument;
 use super::shared_terms::SharedTerms;
 use super::sign_up::SignUpDocument;
@@ -73,8 +72,8 @@ pub struct CatalogueDocument {
     /// The prices that SKUs refer to by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prices: Vec<PriceDocument>,
-    /// The prices that calls have set, oldest first. Leave this out to keep them all. A file that lists one has the last
-    /// word on that price.
+    /// The prices that calls have set, oldest first. Leave this out to keep them all. A file that lists one can change
+    /// that price freely.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub price_changes: Vec<PriceChange>,
     /// The free pools. A free pool is a quantity of free units that several SKUs share. Free units are subtracted

@@ -36,7 +36,7 @@ pub mod order;
 mod overlap;
 pub mod pool;
 pub mod postal;
-pub mod price_change;
+mod price_change;
 pub mod rate;
 pub mod rounding;
 mod seat_tiers;

@@ -1,43 +1,11 @@
 //! One new price that a call sets, and its record in the catalogue, which lets it outlast older files.
 
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::document::CatalogueDocument;
-use super::document_fee::is_default;
-use super::document_price::{ChangeDocument, PriceDocument, TierDocument};
+use super::document_price::{PriceChange, PriceDocument, Rates};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
-
-/// A price that `catalogue set-price` has set. The price itself is in `prices` or `skus`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct PriceChange {
-    /// The id of a SKU or of a price.
-    pub id: String,
-    /// The new rate or tiers, and their first day.
-    pub change: ChangeDocument,
-    /// If true, the price starts with each customer's cycle of that month, whatever its billing day. Default: false.
-    #[serde(rename = "by_cycle", default, skip_serializing_if = "is_default")]
-    pub is_by_cycle: bool,
-    /// The rate or tiers that applied on that day before the change.
-    #[serde(default)]
-    pub replaced: Rates,
-}
-
-/// The rate or the tiers of a price.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct Rates {
-    /// The rate, for a model without tiers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rate: Option<String>,
-    /// The tiers, for a model with tiers.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub tiers: Vec<TierDocument>,
-}
 
 impl CatalogueDocument {
     /// The price with this id, or that of the SKU with this id. A SKU with its own `rate` has none.

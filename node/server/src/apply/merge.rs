@@ -45,7 +45,7 @@ pub(crate) fn changes_catalogue(kind: &str) -> bool {
     ["Catalogue", "Plan", "SharedContract", "TaxRates"].contains(&kind)
 }
 
-/// The complete documents for a request, and a sentence for each term that they keep. `month` is the cycle that runs now.
+/// The complete documents for a request, and a sentence for each term that they keep. `month` is the running cycle.
 pub(crate) async fn documents(
     context: &Arc<Context>,
     sent: &[Document],

@@ -5,8 +5,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_price::Model;
-use reckoner_shard::pricing::price_change::PriceChange;
+use reckoner_shard::pricing::document_price::{Model, PriceChange};
 
 /// The versions list the change in `price_changes` if it `is_recorded`, which a node of 0.3.0 cannot read.
 pub(crate) fn apply(change: &PriceChange, history: &mut CatalogueHistory, is_recorded: bool) -> Result<(), Refusal> {

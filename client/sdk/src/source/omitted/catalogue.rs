@@ -7,9 +7,8 @@ use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument, MeterDoc
 use reckoner_shard::pricing::document_fee::{FeePeriod, Prorate};
 use reckoner_shard::pricing::document_plan::PlanDocument;
 use reckoner_shard::pricing::document_pool::PoolPeriod;
-use reckoner_shard::pricing::document_price::PriceDocument;
+use reckoner_shard::pricing::document_price::{PriceChange, PriceDocument, Rates};
 use reckoner_shard::pricing::postal::document::PostalRatesDocument;
-use reckoner_shard::pricing::price_change::{PriceChange, Rates};
 use reckoner_shard::pricing::shared_terms::SharedTerms;
 use serde_json::{Value, json};
 

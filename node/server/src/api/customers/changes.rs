@@ -12,8 +12,7 @@ use reckoner_sdk::proto::{
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::rules::Feature;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::pricing::document_price::{ChangeDocument, TierDocument};
-use reckoner_shard::pricing::price_change::{PriceChange, Rates};
+use reckoner_shard::pricing::document_price::{ChangeDocument, PriceChange, Rates, TierDocument};
 use tonic::{Request, Response, Status};
 
 use super::jobs::{self, Change};

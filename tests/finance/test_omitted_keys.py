@@ -47,16 +47,58 @@ class OmittedKeysTest(PriceListTest):
         self.assertEqual(self.months(8, 9), ["270.00", "300.00"])
 
     def test_the_year_of_a_clause_survives_an_amendment(self):
-        def rates(high):
-            tiers = [{"up_to": "100", "rate": high}, {"rate": "1"}]
-            clause = {"id": "deal", "mechanism": "private_rate", "scope": {"sku": "calls"}, "tiers": tiers}
+        def rates(name, first):
+            tiers = [{"up_to": "100", "rate": first}, {"rate": "1"}]
+            clause = {"id": name, "mechanism": "private_rate", "scope": {"sku": "calls"}, "tiers": tiers}
             return [clause | {"period": "contract_year"}]
 
-        self.apply(contract("2026-07", clauses=rates("2")))
-        self.use("acme", "2026-07-05", "2026-08-05")
+        self.apply(contract("2026-07", clauses=rates("deal", "2")))
+        self.use("acme", "2026-07-05", "2026-08-05", "2026-09-05", "2026-10-05")
         self.close("acme", "2026-07")
-        self.apply(contract("2026-08", clauses=rates("1.5")))
-        self.assertEqual(self.months(8), ["100.00"])
+        # July has used up the first tier, also for a clause with another id.
+        for month, name in [(8, "deal"), (9, "successor"), (10, "successor")]:
+            version = contract(f"2026-{month:02}", clauses=rates(name, f"1.{month}"))
+            self.apply(version)
+            self.assertEqual((self.attempt("diff", version)[0], self.months(month)), (0, ["100.00"]))
+
+    def test_a_successor_in_an_amendment_takes_over_the_year(self):
+        tiers = [{"up_to": "100", "rate": "2"}, {"rate": "1"}]
+        rate = {"mechanism": "private_rate", "scope": {"sku": "calls"}, "tiers": tiers, "period": "contract_year"}
+        self.apply(contract("2026-07", clauses=[rate | {"id": "a"}]))
+        clauses = [rate | {"id": "a", "until": "2026-09"}, rate | {"id": "b", "effective": "2026-09"}]
+        self.apply(contract("2026-08", clauses=clauses))
+        self.use("acme", "2026-07-05", "2026-09-05")
+        self.close("acme", "2026-07")
+        self.assertEqual(self.months(9), ["100.00"])
+
+    def test_a_contract_and_its_amendment_can_be_applied_again(self):
+        versions = [contract("2026-07", clauses=[DISCOUNT]), contract("2026-08", name="Acme")]
+        self.apply(*versions)
+        for cycle in ["2026-07", "2026-08"]:
+            self.close("acme", cycle)
+            self.apply(*versions)
+            self.assertEqual(self.attempt("diff", *versions)[0], 0)
+        self.assertIn("EFFECTIVE_TOO_EARLY", self.attempt("apply", contract("2026-07", clauses=[]), versions[1])[1])
+
+    def test_a_renewal_keeps_its_terms_and_must_name_its_subscriptions_and_totals(self):
+        licence = {"id": "licence", "mechanism": "fee", "amount": "500", "once": True}
+        main = {"id": "main", "plan": "pro", "from": "2026-07-01"}
+        self.apply(plan("pro", "2026-07-01", "100"))
+        self.apply(contract("2026-07", until="2026-09", clauses=[DISCOUNT, licence], subscriptions=[main]))
+        self.assertIn("subscription main ends with", self.attempt("apply", contract("2026-09"))[1])
+        renewal = contract("2026-09", subscriptions=[main | {"from": "2026-09-01"}])
+        self.assertIn("give the clause a new `id`", self.attempt("apply", renewal | {"clauses": [licence]})[1])
+        self.apply(renewal)
+        self.use("acme", "2026-09-05")
+        # (100 + 300) less 10%, and no second licence.
+        self.assertEqual(self.months(9), ["360.00"])
+
+    def test_a_version_without_prices_remembers_those_that_calls_have_set(self):
+        self.shop.run("catalogue set-price shop calls --from 2026-08 --rate 1")
+        self.apply({key: catalogue("2026-09")[key] for key in ["kind", "name", "currency", "effective"]})
+        self.apply(catalogue("2026-10"))
+        self.use("acme", "2026-10-05")
+        self.assertEqual(self.months(10), ["100.00"])
 
     def test_an_old_file_keeps_the_prices_that_calls_have_set(self):
         self.shop.run("catalogue set-price shop calls --from 2026-07-16 --rate 2")

@@ -116,8 +116,14 @@ fn by_id(list: &[Value]) -> Option<BTreeMap<String, usize>> {
     Some(indexes)
 }
 
+/// A version of a plan or of shared terms has no id, but a name and a date.
 fn id_of(entry: &Value) -> Option<String> {
-    entry.as_object().and_then(|entry: &Map<String, Value>| entry.get("id")).map(plain)
+    let entry: &Map<String, Value> = entry.as_object()?;
+    let version = || {
+        let (kind, effective) = (entry.get("kind")?, plain(entry.get("effective")?));
+        Some(format!("{}@{effective:.10}", plain(entry.get("name").unwrap_or(kind))))
+    };
+    entry.get("id").map(plain).or_else(version)
 }
 
 /// The entries of a list of plain values that are all different.

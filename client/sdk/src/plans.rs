@@ -60,26 +60,30 @@ impl Client {
     /// Gives hierarchies and contracts the keys that they omit, as applying them would.
     #[doc(hidden)]
     pub async fn complete_customers(&self, documents: &mut [SourceDocument]) -> Result<(), Error> {
-        let mut customers = BTreeMap::new();
+        let mut by_customer = BTreeMap::<_, Vec<_>>::new();
         for placed in documents {
             let root = match &placed.document {
                 Document::Hierarchy(hierarchy) => hierarchy.root.clone(),
                 Document::Contract(contract) => contract.root.clone(),
                 _ => continue,
             };
-            if !customers.contains_key(&root) {
-                customers.insert(root.clone(), self.customer_versions(&root).await?.0);
+            by_customer.entry(root).or_default().push(placed);
+        }
+        for (root, documents) in by_customer {
+            let contracts = documents.iter().filter(|placed| matches!(placed.document, Document::Contract(_))).count();
+            let (mut versions, _) = self.customer_versions(&root, contracts > 1).await?;
+            for placed in documents {
+                let keys = placed.stated_keys();
+                versions.complete(&mut placed.document, &keys, &mut Notes::default());
             }
-            let keys = placed.stated_keys();
-            customers.entry(root).or_default().complete(&mut placed.document, &keys, &mut Notes::default());
         }
         Ok(())
     }
 
-    /// A customer's current documents and their ETag. Both are empty for a new customer.
+    /// A customer's current documents, or `all` of them, and their ETag. Both are empty for a new customer.
     #[doc(hidden)]
-    pub async fn customer_versions(&self, root: &AccountId) -> Result<(CustomerVersions, String), Error> {
-        let reply = match self.recent_documents(root).await {
+    pub async fn customer_versions(&self, root: &AccountId, all: bool) -> Result<(CustomerVersions, String), Error> {
+        let reply = match if all { self.documents(root, None).await } else { self.recent_documents(root).await } {
             Err(error) if error.reason() == Some(Reason::UnknownCustomer) => return Ok(Default::default()),
             reply => reply?,
         };

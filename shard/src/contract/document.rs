@@ -226,7 +226,7 @@ impl SubscriptionDocument {
     }
 
     /// Its latest cancellation, unless that was withdrawn.
-    pub(crate) fn cancellation(&self) -> Option<&ChangeDocument> {
+    pub fn cancellation(&self) -> Option<&ChangeDocument> {
         use SubscriptionStatus::{Cancelled, Reinstated};
         let latest = self.changes.iter().rfind(|change| matches!(change.status, Some(Cancelled | Reinstated)));
         latest.filter(|change| change.status == Some(Cancelled))

@@ -207,7 +207,7 @@ async fn row(stated: &Document, file: &str, client: &Client) -> Result<Row, Erro
             )
         }
         Document::Contract(document) => {
-            let reply = found(client.recent_documents(&document.root).await)?;
+            let reply = found(client.documents(&document.root, None).await)?;
             let versions = reply.map(|reply| reply.contracts).unwrap_or_default();
             let known = contract(&versions, document.effective)?;
             let stored =

@@ -87,7 +87,8 @@ impl Document {
     }
 
     /// When a version takes effect. A hierarchy has no versions.
-    pub(super) fn effective(&self) -> Option<CycleId> {
+    #[doc(hidden)]
+    pub fn effective(&self) -> Option<CycleId> {
         match self {
             Document::Catalogue(catalogue) => Some(catalogue.effective),
             Document::Contract(contract) => Some(contract.effective),

@@ -9,11 +9,14 @@ use super::any_document::Document;
 use super::node::{Kind, Node};
 
 /// The keys of list entries that a later version keeps, with their list.
-const ENTRY_KEYS: [(&str, &str); 5] = [
+const ENTRY_KEYS: [(&str, &str); 8] = [
     ("meters", "level/carry"),
     ("prices", "prorate_limits"),
     ("prices", "changes"),
     ("allowances", "period"),
+    ("clauses", "id"),
+    ("clauses", "effective"),
+    ("clauses", "starts"),
     ("clauses", "prorate"),
 ];
 

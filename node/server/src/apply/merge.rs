@@ -1,6 +1,6 @@
 //! Turns the documents of a request into complete versions, which name the ETag that they were merged with.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use reckoner_files::documents::{Document as Typed, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::Document;
 use reckoner_sdk::source::catalogue_history::{CatalogueHistory, Parts};
+use reckoner_sdk::source::omitted::customer::repeats_replaced;
 use reckoner_sdk::source::omitted::notes::Notes;
 use reckoner_sdk::source::stated_keys::StatedKeys;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
@@ -99,7 +100,7 @@ pub(crate) async fn documents(
             }
             history.complete_parts((&mut parts.plans, &mut parts.shared), &part_keys, notes);
             history.put_parts(parts);
-            notes.missing.pop_first().map_or(Ok(()), |detail| Err(Refusal::new(Reason::InvalidDocument, detail)))
+            notes.check()
         };
         for (effective, version) in edit(context, &name, (from, month), merge).await? {
             let (position, _) = *positions.iter().rfind(|(_, cycle)| *cycle == effective).unwrap_or(&positions[0]);
@@ -118,10 +119,10 @@ fn keys_of(document: &Document) -> StatedKeys {
 pub(crate) async fn complete_customers(
     context: &Context,
     sent: &[Document],
-    documents: &mut [JobDocument],
+    documents: &mut Vec<JobDocument>,
 ) -> Result<Notes, ApiError> {
     let mut by_customer = BTreeMap::<AccountId, Vec<_>>::new();
-    for document in documents {
+    for document in documents.iter_mut() {
         let keys = keys_of(&sent[document.position as usize]);
         let is_open = !keys.0.is_empty() && !changes_catalogue(&document.kind);
         // The job rejects a document that cannot be read.
@@ -134,26 +135,39 @@ pub(crate) async fn complete_customers(
     }
 
     let mut notes = Notes::default();
-    let roots = Vec::from_iter(by_customer.keys().cloned());
-    let mut stored = stream::iter(roots)
-        .map(|root| async move { context.client.customer_versions(&root).await })
+    let contracts = |documents: &[(Typed, _, _)]| documents.iter().filter(|(content, ..)| is_contract(content)).count();
+    let reads = Vec::from_iter(by_customer.iter().map(|(root, documents)| (root.clone(), contracts(documents) > 1)));
+    let mut stored = stream::iter(reads)
+        .map(|(root, all)| async move { context.client.customer_versions(&root, all).await })
         .buffered(READS_AT_ONCE);
+    let mut repeated = BTreeSet::new();
     for mut of_customer in by_customer.into_values() {
         let read = stored.next().await.expect("each customer is read");
         let (mut versions, etag) = read.map_err(ApiError::of_client)?;
-        of_customer.sort_by_key(|(content, ..)| matches!(content, Typed::Contract(_)));
-        let mut is_merged = false;
-        for (content, keys, document) in &mut of_customer {
+        of_customer.sort_by_key(|(content, ..)| (is_contract(content), content.effective()));
+        let (stored, last, mut is_merged) = (versions.contracts.clone(), of_customer.len() - 1, false);
+        for (at, (content, keys, document)) in of_customer.iter_mut().enumerate() {
             if versions.complete(content, keys, &mut notes) {
                 (document.json, is_merged) = (content.canonical().into(), true);
             }
+            // A folder has a contract with all its amendments, and can be applied again.
+            if at < last && matches!(content, Typed::Contract(contract) if repeats_replaced(contract, &stored)) {
+                repeated.insert(document.position);
+            }
         }
+        of_customer.retain(|(.., document)| !repeated.contains(&document.position));
         // The first document changes the ETag for the others.
         if is_merged {
             of_customer[0].2.etags = etag;
         }
     }
+    documents.retain(|document| !repeated.contains(&document.position));
+    notes.check()?;
     Ok(notes)
+}
+
+fn is_contract(document: &Typed) -> bool {
+    matches!(document, Typed::Contract(_))
 }
 
 /// Edits a catalogue's versions from the cycle before `from`, and returns those that changed, by first cycle. If none

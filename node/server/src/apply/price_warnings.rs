@@ -68,8 +68,10 @@ async fn missed_customers(
     version: &Catalogue,
     versions: &CatalogueVersions<'_>,
 ) -> Result<Option<String>, ApiError> {
-    let is_new =
-        |(sku, day): &(&str, Timestamp)| *day < version.effective.end() && !version.has_same_price(base, sku, *day);
+    let is_new = |(sku, day): &(&str, Timestamp)| {
+        let is_past = *day < version.effective.start() && base.change_dates(sku).any(|known| known == *day);
+        *day < version.effective.end() && !is_past && !version.has_same_price(base, sku, *day)
+    };
     let changes = Vec::from_iter(dated_changes(version).filter(is_new));
     if changes.is_empty() {
         return Ok(None);

@@ -35,6 +35,11 @@ pub fn complete_catalogue(
             let used = BTreeSet::from_iter(version.skus.iter().filter_map(|sku| sku.price.as_ref()));
             version.prices = base.prices.iter().filter(|price| used.contains(&price.id)).cloned().collect();
         }
+        if keys.omits("price_changes") {
+            let list_of = |call: &PriceChange| if version.price_of(&call.id).is_some() { "prices" } else { "skus" };
+            let calls = base.price_changes.iter().filter(|call| keys.omits(list_of(call)));
+            version.price_changes = calls.cloned().collect();
+        }
     }
 
     let known = BTreeMap::from_iter(base.iter().flat_map(|base| &base.meters).map(|meter| (&meter.id, meter)));

@@ -1,13 +1,12 @@
 //! The omitted keys of hierarchies and contracts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
-use reckoner_shard::base::time::{CycleId, CycleOrDay};
-use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
-use reckoner_shard::contract::document_scope::{LadderPeriod, ScopeDocument};
-use reckoner_shard::pricing::document_fee::Prorate;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::contract::document::{ContractDocument, SubscriptionDocument};
 
+use super::clauses::{continue_clauses, continue_successions, prorate_limits, reset_clauses, restated_totals};
 use super::notes::{Notes, keep};
 use crate::source::any_document::Document;
 use crate::source::stated_keys::{Keys, StatedKeys};
@@ -46,102 +45,85 @@ impl CustomerVersions {
 
     fn complete_contract(&self, contract: &mut ContractDocument, keys: &Keys<'_>, notes: &mut Notes) {
         let effective = contract.effective;
-        let previous = self.contracts.iter().filter(|known| known.effective <= effective);
-        let previous = previous.max_by_key(|known| known.effective);
-        if let Some(previous) = previous.filter(|previous| previous.until.is_none_or(|until| effective < until)) {
-            // The shard adds grants and plan subscriptions itself.
-            let (previous, mut kept) = (previous.clone().without_amendments(), Vec::new());
-            keep!(kept, keys, "", contract, previous, [name, extends, until, stages, credit_order, clauses]);
-            keep!(kept, keys, "", contract, previous, [subscriptions, agreements, pro_forma, bill_to, features, caps]);
-            notes.add_kept(&format!("the contract of '{}'", contract.root), &kept);
-            if keys.omits("starts") {
-                contract.starts = previous.starts.or(Some(previous.effective).filter(|first| *first < effective));
+        reset_clauses(contract, keys);
+        match self.contracts.iter().filter(|known| known.effective <= effective).max_by_key(|known| known.effective) {
+            Some(ended) if ended.until.is_some_and(|until| until <= effective) => renew(contract, keys, ended, notes),
+            Some(previous) => amend(contract, keys, previous, notes),
+            None if keys.omits("starts") => {
+                let first = self.hierarchy.as_ref().map(|hierarchy| hierarchy.cycles.first);
+                contract.starts = first.filter(|first| *first < effective && self.contracts.is_empty());
             }
-            continue_clauses(contract, previous);
-        } else if keys.omits("starts") {
-            let first = self.hierarchy.as_ref().map(|hierarchy| hierarchy.cycles.first);
-            contract.starts = first.filter(|first| *first < effective && self.contracts.is_empty());
+            None => (),
         }
         continue_successions(contract);
-
-        for clause in &mut contract.clauses {
-            let is_omitted = keys.entry_omits("clauses", clause.id(), "prorate");
-            let (prorate, from, to) = match clause {
-                ClauseDocument::Minimum(limit) => (&mut limit.prorate, limit.from, limit.to),
-                ClauseDocument::Maximum(limit) => (&mut limit.prorate, limit.from, limit.to),
-                ClauseDocument::PercentFee(fee) => (&mut fee.prorate, fee.from, fee.to),
-                _ => continue,
-            };
-            if is_omitted && from.or(to).is_some() {
-                *prorate = Prorate::Days;
-            }
-        }
+        prorate_limits(contract, keys);
     }
 }
 
-/// A clause keeps its contract year, and one that was charged or has ended keeps its start, or it would apply again.
-fn continue_clauses(contract: &mut ContractDocument, previous: ContractDocument) {
-    let first = contract.effective;
-    let mut known = BTreeMap::from_iter(previous.clauses.into_iter().map(|clause| (clause.id().to_owned(), clause)));
-    for clause in &mut contract.clauses {
-        let Some(known) = known.get_mut(clause.id()) else { continue };
-        let began = known.heading().effective.unwrap_or(CycleOrDay::Cycle(previous.effective));
-        let is_same_total = match (&*clause, &*known) {
-            (ClauseDocument::Fee(new), ClauseDocument::Fee(old)) => {
-                new.once && old.once && (&new.amount, &new.quantity) == (&old.amount, &old.quantity)
-            }
-            (ClauseDocument::Prepayment(new), ClauseDocument::Prepayment(old)) => new.amount == old.amount,
-            _ => false,
-        };
-        let has_ended = clause.heading().until.is_some_and(|until| until.after() <= first);
-        if (is_same_total || has_ended) && began.first() < first {
-            let [effective, _] = clause.dates_mut();
-            effective.get_or_insert(began);
-        }
-
-        let begins = clause.heading().effective.map_or(first, CycleOrDay::first);
-        if let Some((year, known)) = yearly(clause).zip(yearly(known)) {
-            *year.starts =
-                year.starts.or(Some(known.starts.unwrap_or(began.first())).filter(|starts| *starts < begins));
-        }
-    }
-}
-
-/// A clause that begins when another of the same kind and scope ends takes over its contract year.
-fn continue_successions(contract: &mut ContractDocument) {
-    let first = contract.effective;
-    let begins = |clause: &ClauseDocument| clause.heading().effective.map_or(first, CycleOrDay::first);
-    let mut clauses = Vec::from_iter(&mut contract.clauses);
-    clauses.sort_by_key(|clause| begins(clause));
-    let mut ending = BTreeMap::<CycleId, Vec<_>>::new();
-    for clause in clauses.into_iter().filter(|clause| !matches!(clause, ClauseDocument::Commitment(_))) {
-        let (begins, until, kind) = (begins(clause), clause.heading().until, std::mem::discriminant(&*clause));
-        let Some(Year { starts, scope }) = yearly(clause) else { continue };
-        let previous = ending.get(&begins).into_iter().flatten().find(|(other, _)| *other == (kind, scope));
-        *starts = starts.or(previous.map(|(_, starts)| *starts));
-        if let Some(until) = until {
-            ending.entry(until.after()).or_default().push(((kind, scope), starts.unwrap_or(begins)));
-        }
-    }
-}
-
-/// The fields of a clause that counts by contract years.
-struct Year<'c> {
-    starts: &'c mut Option<CycleId>,
-    /// With its exclusions.
-    scope: (&'c ScopeDocument, &'c [ScopeDocument]),
-}
-
-fn yearly(clause: &mut ClauseDocument) -> Option<Year<'_>> {
-    use ClauseDocument::{Commitment, PrivateRate, UsageCommitment, Volume};
-    let (period, starts, scope) = match clause {
-        Commitment(terms) => (LadderPeriod::ContractYear, &mut terms.starts, (&terms.scope, &terms.exclude[..])),
-        PrivateRate(terms) => (terms.period?, &mut terms.starts, (&terms.scope, &[][..])),
-        UsageCommitment(terms) => (terms.period, &mut terms.starts, (&terms.scope, &terms.exclude[..])),
-        Volume(terms) => (terms.period, &mut terms.starts, (&terms.scope, &terms.exclude[..])),
-        _ => return None,
+/// Whether a contract only repeats a `stored` version that a later one has replaced.
+pub fn repeats_replaced(contract: &ContractDocument, stored: &[ContractDocument]) -> bool {
+    let same = stored.iter().rfind(|known| known.effective == contract.effective);
+    let is_same = |known: &ContractDocument| {
+        let is_known = |id: &str| known.subscriptions.iter().any(|subscription| subscription.id == id);
+        contract.subscriptions.iter().all(|subscription| is_known(&subscription.id))
+            && known.clone().without_amendments() == contract.clone().without_amendments()
     };
-    (period == LadderPeriod::ContractYear).then_some(Year { starts, scope })
+    stored.iter().any(|later| later.effective > contract.effective) && same.is_some_and(is_same)
+}
+
+fn amend(contract: &mut ContractDocument, keys: &Keys<'_>, previous: &ContractDocument, notes: &mut Notes) {
+    let (subject, mut kept) = (format!("the contract of '{}'", contract.root), Vec::new());
+    let lists_no_plan =
+        !keys.omits("subscriptions") && contract.subscriptions.iter().all(|listed| listed.plan.is_none());
+    for plan in running(previous, contract.effective).filter(|known| known.plan.is_some() && lists_no_plan) {
+        notes.kept.insert(format!("{subject} keeps subscription {}; to end it, use 'subscriptions cancel'", plan.id));
+    }
+
+    // The shard adds grants and plan subscriptions itself.
+    let previous = previous.clone().without_amendments();
+    keep!(kept, keys, "", contract, previous, [name, extends, until, stages, credit_order, clauses]);
+    keep!(kept, keys, "", contract, previous, [subscriptions, agreements, pro_forma, bill_to, features, caps]);
+    notes.add_kept(&subject, &kept);
+    if keys.omits("starts") {
+        contract.starts = previous.starts.or(Some(previous.effective).filter(|first| *first < contract.effective));
+    }
+    continue_clauses(contract, previous);
+}
+
+/// The end of a contract has settled its year and its subscriptions, so a renewal begins both anew.
+fn renew(contract: &mut ContractDocument, keys: &Keys<'_>, ended: &ContractDocument, notes: &mut Notes) {
+    let (subject, first) = (format!("the contract of '{}'", contract.root), contract.effective);
+    let (mut previous, mut kept) = (ended.clone().without_amendments(), Vec::new());
+    for total in restated_totals(contract, &previous).filter(|_| !keys.omits("clauses")) {
+        notes.missing.insert(format!(
+            "{subject} is renewed with clause {}, whose id was already charged or granted; give the clause a new `id` to \
+             charge or grant it again, or its first `effective` date to continue it",
+            total.id()
+        ));
+    }
+
+    keep!(kept, keys, "", contract, previous, [extends, bill_to]);
+    if ended.until == Some(first) {
+        previous.clauses.retain(|clause| clause.heading().until.is_none_or(|until| first < until.after()));
+        keep!(kept, keys, "", contract, previous, [name, stages, credit_order, clauses, agreements, pro_forma]);
+        keep!(kept, keys, "", contract, previous, [features, caps]);
+        if let Some(subscription) = running(ended, first).find(|_| keys.omits("subscriptions")) {
+            notes.missing.insert(format!(
+                "{subject} is renewed without `subscriptions`, but subscription {} ends with the previous version; list \
+                 it with `from: {}` to renew it, or set `subscriptions: []`",
+                subscription.id,
+                first.start().date()
+            ));
+        }
+    }
+    notes.add_kept(&subject, &kept);
+    contract.starts.take_if(|_| keys.omits("starts"));
+}
+
+/// The subscriptions that neither end before a cycle nor are cancelled.
+fn running(contract: &ContractDocument, cycle: CycleId) -> impl Iterator<Item = &SubscriptionDocument> {
+    let subscriptions = contract.subscriptions.iter().filter(|subscription| subscription.cancellation().is_none());
+    subscriptions.filter(move |subscription| subscription.to.is_none_or(|end| end > cycle.start()))
 }
 
 fn complete_hierarchy(

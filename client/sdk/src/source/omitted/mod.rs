@@ -3,5 +3,6 @@
 //! The result is written into the document, so the meaning of a stored document never depends on a release's defaults.
 
 pub mod catalogue;
+mod clauses;
 pub mod customer;
 pub mod notes;

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_shard::base::refusal::{Reason, Refusal};
+
 /// What the author of some documents needs to be told.
 #[derive(Debug, Default)]
 pub struct Notes {
     /// The terms that were kept from earlier versions.
     pub kept: BTreeSet<String>,
     /// The omitted keys that have no safe default.
-    pub missing: BTreeSet<String>,
+    pub(super) missing: BTreeSet<String>,
 }
 
 impl Notes {
+    /// Rejects documents that leave something open.
+    pub fn check(&self) -> Result<(), Refusal> {
+        self.missing.first().map_or(Ok(()), |detail| Err(Refusal::new(Reason::InvalidDocument, detail.clone())))
+    }
+
     pub(super) fn add_kept(&mut self, subject: &str, keys: &[String]) {
         if !keys.is_empty() {
             self.kept.insert(format!(

@@ -124,7 +124,7 @@ class ChangesTest(PriceListTest):
             (catalogue(calls="9"), "already closed"),
             (contract | {"effective": "2026-07"}, "the earliest possible cycle is 2026-08"),
             (contract | {"clauses": [clause]}, "no SKU"),
-            (customer("acme"), "'lab'"),
+            (customer("acme", accounts=[]), "'lab'"),
             (customer("cedar", wave="first"), "wave"),
             (customer("cedar", accounts=[{"id": "lab"}]), "'lab'"),
         ]:

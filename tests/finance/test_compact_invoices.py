@@ -107,7 +107,7 @@ class CompactInvoices(TokenShopTest):
 
     def test_converted_and_taxed_lines_add_up_and_are_valid_e_invoices(self):
         fees = [{"id": "base", "name": "Subscription", "amount": "30", "period": "month", "in": "advance"}]
-        basic = plan("basic", "2026-07-01", "30", fees=fees, allowances=[{"id": "input", "units": "30"}])
+        basic = plan("basic", "2026-07-01", "30", fees=fees, allowances=[{"id": "input", "units": "10"}])
         pro = plan("pro", "2026-07-01", "90", fees=[fees[0] | {"amount": "90"}])
         changes = [{"from": "2026-09-11", "plan": "pro"}]
         rates = [{"effective": "2026-08-01", "rate": "1.1"}]
@@ -122,7 +122,7 @@ class CompactInvoices(TokenShopTest):
         self.open(catalogue(issuer=ISSUER | {"e_invoice": True}, rounding={"tax": "per_rate"}), basic, pro, terms)
         self.use_three_keys()
         [bill] = self.close()
-        # At 1.10 dollars a euro. Ten days of basic include 10M tokens, and pro costs 90 × 20 / 30. The discount is a
+        # At 1.10 dollars a euro. Basic includes 10M tokens, and pro costs 90 × 20 / 30. The discount is a
         # tenth of 33 − 22 + 66 + 66 + 16.50.
         self.assertEqual(
             self.table(bill),

@@ -75,7 +75,7 @@ class Costs(TokenShopTest):
         self.assertEqual(self.rows("window=day&group_by=attribute:key"), with_late)
 
     def test_each_plan_prices_its_own_days(self):
-        basic = plan("basic", "2026-07-01", "30", allowances=[{"id": "input", "units": "30"}])
+        basic = plan("basic", "2026-07-01", "30", allowances=[{"id": "input", "units": "10"}])
         pro = plan("pro", "2026-07-01", "90", prices=[{"id": "input", "model": "per_unit", "rate": "2"}])
         changes = [{"from": "2026-09-11", "plan": "pro"}]
         subscription = {"id": "main", "plan": "basic", "from": "2026-09-01", "to": "2026-09-21", "changes": changes}
@@ -85,7 +85,7 @@ class Costs(TokenShopTest):
         self.use("input", "2026-09-15", 12 * MILLION)
         self.use("input", "2026-09-25", 12 * MILLION)
 
-        # Ten days of basic include 10M, so 2M cost 3.00 each. Then 12M cost 2.00 each, and 12M the list price.
+        # Basic includes 10M, so 2M cost 3.00 each. Then 12M cost 2.00 each, and 12M the list price.
         expected = [("2026-09-05", "6.00"), ("2026-09-15", "24.00"), ("2026-09-25", "36.00")]
         self.assertEqual(self.rows("window=day"), expected)
         self.close()

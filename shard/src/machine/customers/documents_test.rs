@@ -51,7 +51,7 @@ proptest::proptest! {
         let text = |rows: &BTreeMap<u8, (usize, usize)>, partial: bool| {
             let row = |(id, (payer, time)): (&u8, &(usize, usize))| {
                 let (payer, until) = (["acme", "pay"][*payer], [None, Some("2024-09-10"), Some("2024-12-01")][*time]);
-                json!({"id": format!("{id}"), "payer": payer, "until": until})
+                json!({"id": format!("{id}"), "payer": payer, "until": until, "added_by_call": !partial && *id != 5})
             };
             let rows: Vec<_> = rows.iter().map(row).collect();
             format!(r#","payers":["acme","pay"],"partial":{partial},"accounts":{}"#, json!(rows))
@@ -74,6 +74,10 @@ proptest::proptest! {
             });
             assert_eq!(one, other);
         }
+        let (mut shard, mut parts) = (parts, Vec::new());
+        shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+        let root = account("acme");
+        assert_eq!(State::restore(parts).unwrap().view().hierarchy(&root), shard.state.view().hierarchy(&root));
     }
 }
 

@@ -104,6 +104,8 @@ class OmittedKeysTest(PriceListTest):
         self.shop.run("catalogue set-price shop calls --from 2026-07-16 --rate 2")
         self.shop.run("catalogue set-price shop storage --from 2026-07 --rate 4")
         self.shop.run("catalogue set-price shop calls --from 2026-09 --rate 1")
+        # Metering clients of 0.3.0 reject a catalogue with a new field.
+        self.assertEqual(set(self.shop.request("GET /v1/catalogues/shop")["document"]) - set(catalogue()), set())
         versions = self.versions()
         self.assertIn("keeps the price of calls from 2026-07-16", self.apply(catalogue()))
         self.assertEqual(self.versions(), versions)

@@ -39,7 +39,7 @@ async fn the_remains_of_a_failed_job_are_reported_and_then_removed() -> Result<(
     let hold = [Command::hold(&rejected, None, None)];
     assert_eq!(shard_client::execute(&context, SHARD, &hold).await.unwrap().0, [CommandOutcome::Done(Done::Changed)]);
     let (hash, effective) = (rejected.hash.to_vec().into(), rejected.effective.ordinal());
-    let register = Register { name: name.clone(), hash, effective, version: 0 };
+    let register = Register { name: name.clone(), hash, effective, ..Register::default() };
     assert_eq!(context.meta.propose(meta::Command::Register(register)).await?.version, 2);
     drop(context);
 

@@ -97,7 +97,7 @@ impl Client {
     /// The newest version of a catalogue as it was written; `None` where the cluster has none.
     pub async fn newest_catalogue(&self, name: &CatalogueName) -> Result<Option<CatalogueDocument>, Error> {
         match self.show_catalogue(name.as_str(), None).await {
-            Ok(reply) => CatalogueDocument::from_json(&reply.json)
+            Ok(reply) => CatalogueDocument::with_price_changes(&reply.json, &reply.price_changes)
                 .map(Some)
                 .map_err(|error| Error::invalid(format!("cannot read the catalogue returned by the cluster: {error}"))),
             Err(error) if matches!(error.reason(), Some(Reason::UnknownCatalogue | Reason::NotFound)) => Ok(None),

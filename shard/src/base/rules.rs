@@ -188,7 +188,7 @@ pub enum Feature {
     BindingHolds,
     /// An end without a date keeps today billable, erasure waits for all charges, and a deletion is dated.
     CompleteOffboarding,
-    /// Documents record the prices and accounts that calls have added.
+    /// The cluster records the prices and accounts that calls have added.
     RecordedAdditions,
     /// A coupon's months are paid months, and a credit's months run from the day of its grant.
     GrantDurations,

@@ -72,9 +72,9 @@ pub struct CatalogueDocument {
     /// The prices that SKUs refer to by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prices: Vec<PriceDocument>,
-    /// The prices that calls have set, oldest first. Leave this out to keep them all. A file that lists one can change
-    /// that price freely.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The prices that calls have set, oldest first. The cluster stores them beside the document, which metering
+    /// clients of every release must be able to read.
+    #[serde(skip)]
     pub price_changes: Vec<PriceChange>,
     /// The free pools. A free pool is a quantity of free units that several SKUs share. Free units are subtracted
     /// before tiers apply.

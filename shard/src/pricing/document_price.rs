@@ -146,25 +146,20 @@ pub struct ChangeDocument {
 
 /// A price that `catalogue set-price` has set. The price itself is in `prices` or `skus`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
 pub struct PriceChange {
     /// The id of a SKU or of a price.
     pub id: String,
     /// The new rate or tiers, and their first day.
     pub change: ChangeDocument,
-    /// If true, the price starts with each customer's cycle of that month, whatever its billing day. Default: false.
+    /// If true, the price starts with each customer's cycle of that month, whatever its billing day.
     #[serde(rename = "by_cycle", default, skip_serializing_if = "is_default")]
     pub is_by_cycle: bool,
     /// The rate or tiers that applied on that day before the change.
-    #[serde(default)]
     pub replaced: Rates,
 }
 
 /// The rate or the tiers of a price.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
 pub struct Rates {
     /// The rate, for a model without tiers.
     #[serde(default, skip_serializing_if = "Option::is_none")]

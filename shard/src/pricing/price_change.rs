@@ -1,4 +1,4 @@
-//! One new price that a call sets, and its record in the catalogue, which lets it outlast older files.
+//! One new price that a call sets, and its record, which lets it outlast older files.
 
 use serde_json::json;
 
@@ -7,7 +7,24 @@ use super::document_price::{PriceChange, PriceDocument, Rates};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 
+/// The newest changes that a catalogue version remembers.
+const PRICE_CHANGES_MAX: usize = 1_000;
+
 impl CatalogueDocument {
+    /// The stored form of `price_changes`, which is empty if there are none.
+    pub fn price_changes_json(&self) -> Vec<u8> {
+        match &self.price_changes[self.price_changes.len().saturating_sub(PRICE_CHANGES_MAX)..] {
+            [] => Vec::new(),
+            newest => serde_json::to_vec(newest).expect("a document of strings serializes"),
+        }
+    }
+
+    /// Reads a stored version together with its `price_changes`.
+    pub fn with_price_changes(json: &[u8], price_changes: &[u8]) -> serde_json::Result<CatalogueDocument> {
+        let price_changes = if price_changes.is_empty() { Vec::new() } else { serde_json::from_slice(price_changes)? };
+        Ok(CatalogueDocument { price_changes, ..serde_json::from_slice(json)? })
+    }
+
     /// The price with this id, or that of the SKU with this id. A SKU with its own `rate` has none.
     pub fn price_of(&self, id: &str) -> Option<&PriceDocument> {
         let id = self.skus.iter().find(|sku| sku.id == id).map_or(Some(id), |sku| sku.price.as_deref())?;

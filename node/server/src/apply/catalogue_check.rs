@@ -7,14 +7,12 @@ use reckoner_files::zones::calendar_in;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::{PathPart, Problem};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::Feature;
 use reckoner_shard::contract::shared;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::catalogue_versions::{CatalogueVersions, NewVersion};
 use super::checking::{PROBLEMS_MAX, on_worker, unknown};
-use super::upgrade;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
 use crate::routing::roster::{self, RosterQuery};
@@ -53,10 +51,6 @@ pub(super) async fn check(
         Err(problems) => return Ok((None, problems)),
     };
 
-    if !document.price_changes.is_empty() && !upgrade::is_supported(context, Feature::RecordedAdditions).await {
-        let message = "`price_changes` needs every node to run this release".to_owned();
-        problems.push(unknown("price_changes", message, "finish the upgrade, or remove the key"));
-    }
     if base.is_none_or(|base| base.not_for != catalogue.not_for) {
         problems.extend(check_left_behind(context, document).await?);
     }

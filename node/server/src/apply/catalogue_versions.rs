@@ -67,6 +67,7 @@ impl<'c> CatalogueVersions<'c> {
             version,
             hash: hash.to_vec().into(),
             effective: effective.ordinal(),
+            ..CatalogueRow::default()
         });
         self.added.insert(hash, catalogue.clone());
         Ok(NewVersion { catalogue, number: version, hold })

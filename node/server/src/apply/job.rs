@@ -56,6 +56,8 @@ pub struct ParsedDocument {
     /// Canonical JSON, the same bytes for the same content.
     pub bytes: Bytes,
     pub hash: Hash,
+    /// Of a catalogue version: the prices that calls have set, as JSON.
+    pub price_changes: Bytes,
 }
 
 impl ParsedDocument {
@@ -129,7 +131,7 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let hash = *blake3::hash(&bytes).as_bytes();
-        parsed.push(ParsedDocument { position, source, content, bytes, hash });
+        parsed.push(ParsedDocument { position, source, content, bytes, hash, price_changes: Bytes::new() });
     }
     parsed.sort_by_key(|document| (document.rank(), document.position));
     Ok(parsed)
@@ -342,6 +344,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
         kind: document.kind().to_owned(),
         hash: Bytes::copy_from_slice(&document.hash),
         position: document.position as u32,
+        price_changes: document.price_changes.clone(),
     });
 
     // Every document is staged first; its kind decides which steps follow, and on which shards.

@@ -192,12 +192,13 @@ pub(crate) async fn edit(
     let mut stored = Vec::new();
     for (_, row) in rows.range(rows.range(..=from).next_back().map_or(0, |(first, _)| *first)..) {
         let unreadable = |why| ApiError::unavailable(format!("{source}: {why}"));
-        stored.push(blobs::blob(context, &hash_of(row)?).await.map_err(unreadable)?);
+        stored.push((blobs::blob(context, &hash_of(row)?).await.map_err(unreadable)?, row.price_changes.clone()));
     }
     let name = name.clone();
     on_worker(context, move || {
-        let read =
-            stored.iter().map(|json| CatalogueDocument::from_json(json).map(|version| (version.effective, version)));
+        let read = stored.iter().map(|(json, price_changes)| {
+            CatalogueDocument::with_price_changes(json, price_changes).map(|version| (version.effective, version))
+        });
         let before: BTreeMap<_, _> =
             read.collect::<Result<_, _>>().map_err(|error| ApiError::unavailable(format!("{source}: {error}")))?;
         let mut history = CatalogueHistory { versions: before.clone(), month, usage };
@@ -210,7 +211,8 @@ pub(crate) async fn edit(
         }
         let document = |version: &CatalogueDocument| {
             let (kind, json) = ("Catalogue".to_owned(), version.canonical().into());
-            (version.effective, JobDocument { kind, json, source: source.clone(), position: 0, etags: etags.clone() })
+            let (source, etags, price_changes) = (source.clone(), etags.clone(), version.price_changes_json().into());
+            (version.effective, JobDocument { kind, json, source, position: 0, etags, price_changes })
         };
         Ok(changed.into_iter().map(document).collect())
     })

@@ -41,7 +41,7 @@ struct Draft {
 impl JobDocument {
     /// A document that replaces any version.
     pub(crate) fn new(position: usize, Document { kind, json, source, .. }: Document) -> JobDocument {
-        JobDocument { kind, json, source, position: position as u32, etags: String::new() }
+        JobDocument { kind, json, source, position: position as u32, ..JobDocument::default() }
     }
 
     pub(crate) fn to_public(&self) -> Document {
@@ -58,7 +58,10 @@ impl Draft {
     fn parse(sent: &[JobDocument]) -> Result<Draft, Refusal> {
         let mut documents = job::parse(sent.iter().map(JobDocument::to_public).collect())?;
         let etags = documents.iter().map(|document| sent[document.position].etags.clone()).collect();
-        documents.iter_mut().for_each(|document| document.position = sent[document.position].position as usize);
+        for document in &mut documents {
+            let JobDocument { position, price_changes, .. } = &sent[document.position];
+            (document.position, document.price_changes) = (*position as usize, price_changes.clone());
+        }
         Ok(Draft { documents, etags })
     }
 

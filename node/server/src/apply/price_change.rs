@@ -7,7 +7,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_price::{Model, PriceChange};
 
-/// The versions list the change in `price_changes` if it `is_recorded`, which a node of 0.3.0 cannot read.
+/// The versions list the change in `price_changes` if it `is_recorded`, which a node of 0.3.0 would not store.
 pub(crate) fn apply(change: &PriceChange, history: &mut CatalogueHistory, is_recorded: bool) -> Result<(), Refusal> {
     let edited = |change: &PriceChange, version: &CatalogueDocument| edited(change, version, is_recorded);
     let rates_at = |version: &CatalogueDocument, cycle: CycleId| {

@@ -203,6 +203,7 @@ async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
         hash: hash.to_vec().into(),
         effective: document.effective.ordinal(),
         version: step.version,
+        price_changes: job.documents[step.document as usize].price_changes.clone(),
     };
     let epoch = context.meta.state().epoch();
     let outcome = context.meta.propose(meta::Command::Register(register)).await;

@@ -46,11 +46,15 @@ impl MetaState {
         if ![0, version].contains(&register.version) {
             return Err(etags::mismatch(&format!("catalogue '{}'", register.name)));
         }
+        // The version before is needed again if this one is withdrawn.
+        let is_replaced = |row: &&mut CatalogueRow| row.name == register.name && row.effective == register.effective;
+        self.tables.catalogues.iter_mut().filter(is_replaced).rev().skip(1).for_each(|row| row.price_changes.clear());
         self.tables.catalogues.push(CatalogueRow {
             name: register.name.clone(),
             version,
             hash: register.hash.clone(),
             effective: register.effective,
+            price_changes: register.price_changes.clone(),
         });
         self.tables.catalogues.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
         Ok(Outcome { version, ..Outcome::default() })
@@ -74,7 +78,13 @@ mod tests {
     fn a_version_gets_only_the_number_that_it_was_checked_for() {
         let mut state = MetaState::default();
         let mut register = |hash: &'static str, version| {
-            let outcome = state.register(&Register { name: "shop".into(), hash: hash.into(), effective: 1, version });
+            let outcome = state.register(&Register {
+                name: "shop".into(),
+                hash: hash.into(),
+                effective: 1,
+                version,
+                ..Register::default()
+            });
             outcome.map(|outcome| (outcome.version, outcome.unchanged)).map_err(|refusal| refusal.reason)
         };
         assert_eq!(register("first", 1), Ok((1, false)));

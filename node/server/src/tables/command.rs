@@ -154,6 +154,9 @@ pub struct CatalogueRow {
     /// First cycle that it prices, months since year 0.
     #[prost(uint32, tag = "4")]
     pub effective: u32,
+    /// The prices that calls have set, as JSON. Only the last two versions of a cycle keep them.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub price_changes: Bytes,
 }
 
 /// Everything that the meta group knows.
@@ -439,6 +442,9 @@ pub struct Register {
     /// The number that it must get; 0 for any. The number is taken if another version came after this one's checks.
     #[prost(uint32, tag = "4")]
     pub version: u32,
+    /// For [`CatalogueRow::price_changes`].
+    #[prost(bytes = "bytes", tag = "5")]
+    pub price_changes: Bytes,
 }
 
 /// What is replicated.

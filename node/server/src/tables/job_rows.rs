@@ -19,6 +19,9 @@ pub struct DocumentRow {
     /// Place in the request.
     #[prost(uint32, tag = "3")]
     pub position: u32,
+    /// Of a catalogue version: the prices that calls have set, as JSON.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub price_changes: Bytes,
 }
 
 /// The kind of a job step.

@@ -100,7 +100,12 @@ fn nodes_join_once_and_leave_for_good() {
 fn catalogue_versions_count_by_content() {
     let mut state = MetaState::default();
     let register = |hash: &'static [u8]| {
-        Command::Register(Register { name: "aws".into(), hash: Bytes::from_static(hash), effective: 24296, version: 0 })
+        Command::Register(Register {
+            name: "aws".into(),
+            hash: Bytes::from_static(hash),
+            effective: 24296,
+            ..Register::default()
+        })
     };
     let mut check = |hash, version, unchanged| {
         let outcome = apply(&mut state, register(hash));
@@ -116,7 +121,7 @@ fn catalogue_versions_count_by_content() {
 fn a_job_goes_step_by_step_and_stops_at_a_refusal() {
     let mut state = MetaState::default();
     let step = |name: &str| StepRow { kind: StepKind::Stage as i32, name: name.into(), ..StepRow::default() };
-    let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), position: 0 };
+    let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), ..DocumentRow::default() };
     let job = JobRow {
         id: "j".into(),
         documents: vec![document],

@@ -49,6 +49,7 @@ impl MetaState {
             version: row.version,
             hash: row.hash.clone(),
             effective: row.effective,
+            price_changes: row.price_changes.clone(),
         };
         let tables = Tables {
             cluster: id(cluster),

@@ -22,7 +22,7 @@ pub fn complete_catalogue(
     base: Option<&CatalogueDocument>,
     notes: &mut Notes,
 ) {
-    let Some(keys) = &keys.of_document() else { return };
+    let Some(keys) = &keys.of_document() else { return keep_same_calls(version, base) };
     let mut kept = Vec::new();
     if let Some(base) = base {
         keep!(kept, keys, "", version, base, [rounding, stages, meters, skus, pools, fees, issuer, services, terms]);
@@ -35,11 +35,9 @@ pub fn complete_catalogue(
             let used = BTreeSet::from_iter(version.skus.iter().filter_map(|sku| sku.price.as_ref()));
             version.prices = base.prices.iter().filter(|price| used.contains(&price.id)).cloned().collect();
         }
-        if keys.omits("price_changes") {
-            let list_of = |call: &PriceChange| if version.price_of(&call.id).is_some() { "prices" } else { "skus" };
-            let calls = base.price_changes.iter().filter(|call| keys.omits(list_of(call)));
-            version.price_changes = calls.cloned().collect();
-        }
+        let list_of = |call: &PriceChange| if version.price_of(&call.id).is_some() { "prices" } else { "skus" };
+        let calls = base.price_changes.iter().filter(|call| keys.omits(list_of(call)));
+        version.price_changes = calls.cloned().collect();
     }
 
     let known = BTreeMap::from_iter(base.iter().flat_map(|base| &base.meters).map(|meter| (&meter.id, meter)));
@@ -54,17 +52,26 @@ pub fn complete_catalogue(
         keep_set_prices(version, base, notes);
         keep_dated_prices(version, keys, base, notes);
     }
+    keep_same_calls(version, base);
 }
 
-/// Repeats the calls that set a price, unless the file lists them or has itself changed the price that they replaced.
+/// A file that only catches up with the calls is no new version.
+fn keep_same_calls(version: &mut CatalogueDocument, base: Option<&CatalogueDocument>) {
+    let stated = (version.effective, &version.skus, &version.prices);
+    if let Some(base) = base.filter(|base| stated == (base.effective, &base.skus, &base.prices)) {
+        version.price_changes.clone_from(&base.price_changes);
+    }
+}
+
+/// Repeats the calls that set a price, unless the file has itself changed the price that they replaced.
 fn keep_set_prices(version: &mut CatalogueDocument, base: &CatalogueDocument, notes: &mut Notes) {
     let latest = BTreeMap::from_iter(base.price_changes.iter().map(|call| (&call.id, &call.change)));
     let is_in_force = |call: &&PriceChange| {
         let change = latest[&call.id];
         base.rates_at(&call.id, change.from) == Some(Rates { rate: change.rate.clone(), tiers: change.tiers.clone() })
     };
-    let listed = version.price_changes.clone();
-    for call in base.price_changes.iter().filter(is_in_force).filter(|call| !listed.contains(call)) {
+    let in_place = version.price_changes.clone();
+    for call in base.price_changes.iter().filter(is_in_force).filter(|call| !in_place.contains(call)) {
         let day = call.change.from;
         let Some(stated) = version.rates_at(&call.id, day) else { continue };
         let is_scheduled = !call.is_by_cycle
@@ -74,10 +81,6 @@ fn keep_set_prices(version: &mut CatalogueDocument, base: &CatalogueDocument, no
         if (stated == call.replaced || is_scheduled) && call.record_in(version).is_ok() {
             notes.kept.insert(kept_price(version, call));
         }
-    }
-    // A file that only catches up with the calls must not become a new version, which a closed cycle would reject.
-    if (version.effective, &version.skus, &version.prices) == (base.effective, &base.skus, &base.prices) {
-        version.price_changes.clone_from(&base.price_changes);
     }
 }
 

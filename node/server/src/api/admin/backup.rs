@@ -81,6 +81,7 @@ pub(super) fn layout(context: &Context, state: &MetaState) -> Result<BackupReply
         version: row.version,
         hash: row.hash.clone(),
         effective: row.effective,
+        price_changes: row.price_changes.clone(),
     });
     let (last_node, last_move, last_shard) = state.last_ids();
     Ok(BackupReply {

@@ -50,6 +50,7 @@ impl CatalogueReader<'_> {
         Ok(ShowCatalogueReply {
             version: Some(self.version_out(row).await?),
             json,
+            price_changes: row.price_changes.clone(),
             etag: Some(state.catalogue_etag(&row.name)),
         })
     }

@@ -63,7 +63,7 @@ async fn prepare(
         let document = partial_document(&hierarchy, row)?;
         let (json, etags) = (document.canonical().into(), hierarchy.excerpt(&document)?.etag());
         let (kind, source) = ("Hierarchy".to_owned(), format!("account {}", reply.id));
-        Ok((JobDocument { kind, json, source, position: 0, etags }, reply))
+        Ok((JobDocument { kind, json, source, etags, ..JobDocument::default() }, reply))
     })
     .await
 }

@@ -135,6 +135,12 @@ class OmittedKeysTest(PriceListTest):
         self.apply(customer("acme", accounts=[]))
         self.assertEqual(self.accounts(), ["moved"])
 
+    def test_a_partial_hierarchy_keeps_the_cycles_and_adds_for_good(self):
+        self.apply(customer("acme", accounts=[{"id": "a"}], partial=True, cycles={"first": "2026-07"}))
+        self.apply(customer("acme", accounts=[], cycles={"first": "2026-07"}))
+        cycles = self.shop.request("GET /v1/customers/acme/documents")["hierarchy"]["cycles"]
+        self.assertEqual((cycles["close"], self.accounts()), ("manual", ["a"]))
+
     def test_tax_rates_keep_an_imported_table(self):
         table = {"states": [{"country": "US", "state": "CA", "percent": "7"}]}
         self.apply(tax("2026-07", "20", postal_rates=table))

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::{AccountId, CatalogueName};
+use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::ContractDocument;
@@ -12,9 +12,10 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::proto::DocumentsRequest;
 use crate::source::catalogue_history::{CatalogueHistory, has_same_prices};
 use crate::source::document::{Document, SourceDocument, join_parts};
-use crate::source::omitted::customer::CustomerVersions;
+use crate::source::omitted::customer::{CustomerVersions, versions_request};
 use crate::source::omitted::notes::Notes;
 use crate::source::stated_keys::StatedKeys;
 
@@ -70,8 +71,9 @@ impl Client {
             by_customer.entry(root).or_default().push(placed);
         }
         for (root, documents) in by_customer {
-            let contracts = documents.iter().filter(|placed| matches!(placed.document, Document::Contract(_))).count();
-            let (mut versions, _) = self.customer_versions(&root, contracts > 1).await?;
+            let request = versions_request(&root, documents.iter().map(|placed| &placed.document));
+            let (mut versions, _) =
+                self.customer_versions(DocumentsRequest { without_accounts: false, ..request }).await?;
             for placed in documents {
                 let keys = placed.stated_keys();
                 versions.complete(&mut placed.document, &keys, &mut Notes::default());
@@ -80,10 +82,10 @@ impl Client {
         Ok(())
     }
 
-    /// A customer's current documents, or `all` of them, and their ETag. Both are empty for a new customer.
+    /// A customer's documents and their ETag. Both are empty for a new customer.
     #[doc(hidden)]
-    pub async fn customer_versions(&self, root: &AccountId, all: bool) -> Result<(CustomerVersions, String), Error> {
-        let reply = match if all { self.documents(root, None).await } else { self.recent_documents(root).await } {
+    pub async fn customer_versions(&self, request: DocumentsRequest) -> Result<(CustomerVersions, String), Error> {
+        let reply = match self.customer_documents(request).await {
             Err(error) if error.reason() == Some(Reason::UnknownCustomer) => return Ok(Default::default()),
             reply => reply?,
         };

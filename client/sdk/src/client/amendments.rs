@@ -45,6 +45,13 @@ impl Client {
     /// A customer's documents, without the contract versions that only bills of archived cycles refer to.
     pub async fn recent_documents(&self, root: &AccountId) -> Result<proto::DocumentsReply, Error> {
         let request = proto::DocumentsRequest { customer: root.to_string(), recent: true, ..Default::default() };
-        self.ask(target_of(Some(root.as_str())), SHOW_DOCUMENTS, request).await
+        self.customer_documents(request).await
+    }
+
+    pub(crate) async fn customer_documents(
+        &self,
+        request: proto::DocumentsRequest,
+    ) -> Result<proto::DocumentsReply, Error> {
+        self.ask(target_of(Some(&request.customer)), SHOW_DOCUMENTS, request).await
     }
 }

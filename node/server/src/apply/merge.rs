@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use reckoner_files::documents::{Document as Typed, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::Document;
 use reckoner_sdk::source::catalogue_history::{CatalogueHistory, Parts};
-use reckoner_sdk::source::omitted::customer::repeats_replaced;
+use reckoner_sdk::source::omitted::customer::{repeats_replaced, versions_request};
 use reckoner_sdk::source::omitted::notes::Notes;
 use reckoner_sdk::source::stated_keys::StatedKeys;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
@@ -86,6 +86,7 @@ pub(crate) async fn documents(
 
     if sent.len() <= JOB_DOCUMENTS_MAX {
         let kept = complete_customers(context, sent, &mut merged).await?;
+        kept.check()?;
         *notes.lock() = kept;
     }
 
@@ -135,16 +136,16 @@ pub(crate) async fn complete_customers(
     }
 
     let mut notes = Notes::default();
-    let contracts = |documents: &[(Typed, _, _)]| documents.iter().filter(|(content, ..)| is_contract(content)).count();
-    let reads = Vec::from_iter(by_customer.iter().map(|(root, documents)| (root.clone(), contracts(documents) > 1)));
-    let mut stored = stream::iter(reads)
-        .map(|(root, all)| async move { context.client.customer_versions(&root, all).await })
-        .buffered(READS_AT_ONCE);
+    let requests = by_customer
+        .iter()
+        .map(|(root, documents)| versions_request(root, documents.iter().map(|(content, ..)| content)));
+    let reads = stream::iter(Vec::from_iter(requests)).map(|request| context.client.customer_versions(request));
+    let mut stored = reads.buffered(READS_AT_ONCE);
     let mut repeated = BTreeSet::new();
     for mut of_customer in by_customer.into_values() {
         let read = stored.next().await.expect("each customer is read");
         let (mut versions, etag) = read.map_err(ApiError::of_client)?;
-        of_customer.sort_by_key(|(content, ..)| (is_contract(content), content.effective()));
+        of_customer.sort_by_key(|(content, ..)| content.effective());
         let (stored, last, mut is_merged) = (versions.contracts.clone(), of_customer.len() - 1, false);
         for (at, (content, keys, document)) in of_customer.iter_mut().enumerate() {
             if versions.complete(content, keys, &mut notes) {
@@ -162,12 +163,7 @@ pub(crate) async fn complete_customers(
         }
     }
     documents.retain(|document| !repeated.contains(&document.position));
-    notes.check()?;
     Ok(notes)
-}
-
-fn is_contract(document: &Typed) -> bool {
-    matches!(document, Typed::Contract(_))
 }
 
 /// Edits a catalogue's versions from the cycle before `from`, and returns those that changed, by first cycle. If none

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::{ContractDocument, SubscriptionDocument};
 
 use super::clauses::{continue_clauses, continue_successions, prorate_limits, reset_clauses, restated_totals};
 use super::notes::{Notes, keep};
+use crate::proto::DocumentsRequest;
 use crate::source::any_document::Document;
 use crate::source::stated_keys::{Keys, StatedKeys};
 
@@ -58,6 +60,17 @@ impl CustomerVersions {
         continue_successions(contract);
         prorate_limits(contract, keys);
     }
+}
+
+/// Asks for as much of a customer as completing its `documents` needs. A hierarchy can have millions of accounts.
+pub fn versions_request<'d>(
+    root: &AccountId,
+    documents: impl Iterator<Item = &'d Document> + Clone,
+) -> DocumentsRequest {
+    let is_whole = |document: &Document| matches!(document, Document::Hierarchy(hierarchy) if !hierarchy.partial);
+    let contracts = documents.clone().filter(|document| matches!(document, Document::Contract(_))).count();
+    let without_accounts = !documents.into_iter().any(is_whole);
+    DocumentsRequest { customer: root.to_string(), recent: contracts <= 1, without_accounts, ..Default::default() }
 }
 
 /// Whether a contract only repeats a `stored` version that a later one has replaced.

@@ -280,7 +280,9 @@ impl AccountReader<'_> {
                 (None, Some(cycle)) => view.packed(&name, cycle)?.into(),
                 (None, None) => bytes::Bytes::new(),
             };
-            Ok::<_, ApiError>((own.document(cycle).canonical(), counters))
+            let mut hierarchy = own.document(cycle);
+            hierarchy.accounts.retain(|_| !request.without_accounts);
+            Ok::<_, ApiError>((hierarchy.canonical(), counters))
         })
         .await
         .map_err(|lost| ApiError::unavailable(lost.to_string()))??;

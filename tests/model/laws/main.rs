@@ -8,7 +8,7 @@ mod fields;
 mod past;
 mod same;
 
-use deal::Deal;
+use deal::{Deal, MONTHS};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use reckoner_model::sample;
@@ -36,8 +36,9 @@ fn check(law: Total, twins: impl Fn(Deal, &mut SmallRng) -> Option<[Deal; 2]>) {
             Total::Equal => (after.0 - before.0).abs(),
             Total::NoHigher => after.0 - before.0,
         };
-        // Prorated amounts are rounded in their twelfth decimal.
-        if excess > Money::ONE.0 / 1_000_000 {
+        // Prorated amounts are rounded in their twelfth decimal, and each bill's taxes to cents.
+        let is_taxed = first.clauses.iter().any(|clause| clause["mechanism"] == "tax");
+        if excess > if is_taxed { Money::ONE.0 / 100 * i128::from(MONTHS) } else { Money::ONE.0 / 1_000_000 } {
             broken.push((seed, format!("{before} became {after}\n{}", second.compared_with(&first))));
         }
         checked += 1;

@@ -188,7 +188,18 @@ pub struct DataDir {
     path: PathBuf,
     /// The newest format that is read.
     reads: u32,
-    _lock: File,
+    lock: Lock,
+}
+
+/// The lock of a data directory.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    /// A child process that is being started has a copy of the descriptor, so closing it would not release the lock.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
 }
 
 impl DataDir {
@@ -206,7 +217,7 @@ impl DataDir {
         let name = path.join("LOCK");
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(name).map_err(io)?;
         match lock.try_lock() {
-            Ok(()) => DataDir { path: path.to_owned(), reads: formats::NEWEST, _lock: lock }.checked(),
+            Ok(()) => DataDir { path: path.to_owned(), reads: formats::NEWEST, lock: Lock(lock) }.checked(),
             Err(TryLockError::WouldBlock) => Err(DataDirError::InUse { path: path.to_owned() }),
             Err(TryLockError::Error(source)) => Err(io(source)),
         }
@@ -362,7 +373,7 @@ impl DataDir {
     fn fingerprint(&self) -> Option<String> {
         #[cfg(unix)]
         {
-            let lock = mark(&self._lock.metadata().ok()?, true);
+            let lock = mark(&self.lock.0.metadata().ok()?, true);
             let log =
                 std::fs::metadata(self.path.join("log")).map_or_else(|_| "- - -".to_owned(), |log| mark(&log, false));
             Some(format!("{lock}\n{log}"))

@@ -13,7 +13,7 @@ use crate::bundle::{Bundle, BundledTerms, Documents};
 /// The state between two cycles of a simulation.
 #[derive(Debug, Default)]
 pub struct Replay {
-    /// What the simulated bills have posted beyond the real ones. Credit notes keep their effect in this way.
+    /// The postings of the simulated bills less those of the real ones, so that credit notes keep their effect.
     surplus: BTreeMap<BalanceKey, Money>,
     /// The price lists of the year so far. `None` until a draft has applied.
     year_terms: Option<Vec<BundledTerms>>,

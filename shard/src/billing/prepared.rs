@@ -34,7 +34,7 @@ impl PreparedTerms {
     ) -> Self {
         let contract = contract.filter(|contract| contract.is_in_force(cycle));
         let (expanded, plans) =
-            contract.as_ref().and_then(|own| expand(own, catalogue, &hierarchy, (cycle, rules))).unzip();
+            contract.as_ref().and_then(|terms| expand(terms, catalogue, &hierarchy, (cycle, rules))).unzip();
         let mut contract = expanded.or(contract);
         let payer_clauses = contract.as_mut().map(Contract::clauses_paid_by_root).unwrap_or_default();
         PreparedTerms { hierarchy, contract, plans: plans.unwrap_or_default(), payer_clauses }

@@ -134,7 +134,7 @@ pub async fn run(
     Ok(Exit::Ok)
 }
 
-/// What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
+/// A cycle's issued bills, and the estimate of its close if it is open. Late usage waits for its correction.
 async fn billed(client: &Client, bundle: &Bundle) -> Result<Vec<BillBody>, Error> {
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
     if bundle.bills.is_empty() || bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
@@ -153,7 +153,7 @@ async fn billed(client: &Client, bundle: &Bundle) -> Result<Vec<BillBody>, Error
 
 impl Comparison {
     fn show(&self, customer: &AccountId, CycleRange { first, last }: CycleRange, currency: Currency, out: &Out) {
-        // What the documents change is the difference of two folds of the same counters. The bills may have come in
+        // The effect of the drafts is the difference of two folds of the same counters. The bills may have come in
         // parts, where later ones went on with a contract year, and refunds are beside them.
         let sides = [&self.billed[..], &self.folded, &self.simulated];
         let payers = differences(sides.map(|bodies| payable(bodies, |body| body.payer.to_string())));

@@ -64,7 +64,7 @@ impl Document {
         }
     }
 
-    /// What it is about: the catalogue's name, the hierarchy's or contract's root.
+    /// The name of the catalogue, customer, plan or shared contract.
     pub fn name(&self) -> &str {
         match self {
             Document::Catalogue(document) => document.name.as_str(),

@@ -44,7 +44,7 @@ impl<'a> Terms<'a> {
             let progress = self.progress(clause, volume.yearly.as_ref(), volume.per, &group, drafts);
             let whole = if volume.measure == Measure::Spend { total.0 } else { quantity.0 };
             let in_cycle = || self.volume_of_other_days(clause, volume, &group, drafts).span(&volume.bands, whole);
-            let span = progress.as_ref().map_or_else(in_cycle, |own| own.span(whole));
+            let span = progress.as_ref().map_or_else(in_cycle, |year| year.span(whole));
             if let Some(progress) = &progress {
                 let brought: Vec<(usize, i128)> = match volume.measure {
                     Measure::Spend => indexes.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),

@@ -180,14 +180,14 @@ impl Reach<'_> {
         // Fees that come from elsewhere are never discounted, and a percentage reaches its own by their days.
         let takes_fees = discount.of != DiscountBase::Usage && !is_share(discount);
         let is_own =
-            |fee: &String| takes_fees && plans.iter().flat_map(|plan| &plan.fees).any(|own| own.sku.as_str() == *fee);
+            |fee: &String| takes_fees && plans.iter().flat_map(|plan| &plan.fees).any(|part| part.sku.as_str() == *fee);
         let (own, others): (Vec<String>, Vec<String>) = fees.iter().cloned().partition(is_own);
         let exclude = (!others.is_empty()).then(|| ScopeDocument { sku: PatternTexts(others), ..Default::default() });
         if discount.of == DiscountBase::Fees || days.is_empty() {
             held.sku = PatternTexts(if own.is_empty() { vec![id.to_string()] } else { own });
         }
 
-        held.service = PatternTexts(plans[0].services.iter().map(|own| own.to_string()).collect());
+        held.service = PatternTexts(plans[0].services.iter().map(|service| service.to_string()).collect());
         let mechanism = match discount.size {
             DiscountSize::Share(share) => {
                 Mechanism::Percent(Box::new(Percent { stage, share, base: PercentBase::Remaining, trigger: None }))

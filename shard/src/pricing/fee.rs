@@ -59,6 +59,8 @@ pub struct Schedule {
     /// It is charged for this time, which differs from the span only within the first period and the last.
     pub paid: Span,
     pub anchor: Anchor,
+    /// The start of the fees that this one follows without a gap. They share the fixed `days` of a period with it.
+    pub follows: Option<Timestamp>,
     /// What is given up of a fee in advance before the span ends, oldest first.
     pub reductions: Vec<Reduction>,
     /// The shares that are taken off the fee on some days. Less was paid for those, so less comes back of them.
@@ -83,20 +85,23 @@ impl Schedule {
 
     /// A fee that is taken whole and without discounts.
     pub fn anchored(span: Span, paid: Span, anchor: Anchor) -> Schedule {
-        Schedule { span, paid, anchor, reductions: Vec::new(), discounts: Vec::new() }
+        Schedule { span, paid, anchor, follows: None, reductions: Vec::new(), discounts: Vec::new() }
     }
 
     /// The same for a part of its span.
     pub fn within(&self, part: Span) -> Schedule {
         let from = if part.from == self.span.from { self.paid.from } else { part.from };
         let to = if part.to == self.span.to { self.paid.to } else { part.to };
-        Schedule { span: part, paid: Span { from, to }, ..self.clone() }
+        let follows = self.follows.filter(|_| part.from == self.span.from);
+        Schedule { span: part, paid: Span { from, to }, follows, ..self.clone() }
     }
 }
 
 /// A period of a fee in advance, as one cycle sees it.
 struct PrepaidPeriod<'c> {
     of: Period,
+    /// The day from which its days count.
+    origin: Timestamp,
     /// What of it was charged, and the day of that.
     charged: Period,
     begin: Timestamp,
@@ -133,7 +138,7 @@ impl Fee {
         // A one-time fee is due in full when the subscription begins.
         if self.period == FeePeriod::Once {
             let whole = Period { from: span.from, until: span.from };
-            let amount = self.share(quantity, &whole, &whole)?;
+            let amount = self.share(quantity, &whole, (&whole, whole.from))?;
             let is_due = cycle.contains(span.from) && span.from <= by && !amount.is_zero();
             let due = is_due.then_some(FeePart { of: whole, part: whole, quantity, amount, returned: None });
             return Some(due.into_iter().collect());
@@ -154,6 +159,7 @@ impl Fee {
             let (begin, ends_early) = (from.max(of.from), end < of.until);
             let first = if from > of.from { at(paid.from).max(of.from) } else { of.from };
             let last = paid.to.filter(|_| ends_early).map_or(of.until, |to| at(to).clamp(first, of.until));
+            let origin = schedule.follows.map_or(first, |start| at(start).clamp(of.from, first));
 
             if self.due == FeeDue::Arrears {
                 // An end within the period makes it due at once.
@@ -164,7 +170,7 @@ impl Fee {
                         of,
                         part,
                         quantity,
-                        amount: self.cost(quantity, &part, &of)?,
+                        amount: self.cost(quantity, &part, (&of, origin))?,
                         returned: None,
                     });
                 }
@@ -174,10 +180,10 @@ impl Fee {
             // The rest of the period is charged at once, and what is given up of it comes back.
             let charged = Period { from: first, until: of.until };
             if cycle.contains(begin) && begin <= by {
-                let amount = self.cost(quantity, &charged, &of)?;
+                let amount = self.cost(quantity, &charged, (&of, origin))?;
                 parts.push(FeePart { of, part: charged, quantity, amount, returned: None });
             }
-            let period = PrepaidPeriod { of, charged, begin, end: ends_early.then_some((end, last)), coupons };
+            let period = PrepaidPeriod { of, origin, charged, begin, end: ends_early.then_some((end, last)), coupons };
             let due_until = if has_end { Timestamp(cycle.until.0 + 1) } else { cycle.until };
             self.add_returns(&mut parts, &period, (quantity, schedule), cycle, |day| day < due_until && day <= by)?;
         }
@@ -194,7 +200,7 @@ impl Fee {
         cycle: &Period,
         is_due: impl Fn(Timestamp) -> bool,
     ) -> Option<()> {
-        let PrepaidPeriod { of, charged, begin, .. } = period;
+        let PrepaidPeriod { of, origin, charged, begin, .. } = period;
         let returns = period.returns(quantity, &schedule.reductions, cycle);
         if returns.is_empty() {
             return Some(());
@@ -203,7 +209,7 @@ impl Fee {
         // A day of a seat weighs what was paid for it. At most 3.2 * 10^16 nanoseconds of 10^21.
         let weight =
             |part: &Period, quantity: Quantity| self.weight_of(part, period, schedule)?.checked_mul(quantity.0);
-        let cost_until = |until: Timestamp, quantity| self.cost(quantity, &Period { until, ..*charged }, of);
+        let cost_until = |until: Timestamp, quantity| self.cost(quantity, &Period { until, ..*charged }, (of, *origin));
         let mut whole = weight(charged, quantity)?;
         for (day, part, quantity) in returns.into_iter().filter(|(day, ..)| is_due(*day)) {
             let unused = weight(&part, quantity)?.min(whole);
@@ -236,7 +242,8 @@ impl Fee {
     /// How long a part of what was charged is, in nanoseconds, each counted by what discounts leave of it. Whether any
     /// of it comes back is known since it was paid, so a fee that is not prorated any more goes by days.
     fn paid_length(&self, part: &Period, period: &PrepaidPeriod<'_>, schedule: &Schedule) -> Option<i128> {
-        let length_until = |until: Timestamp| self.lengths(&Period { until, ..period.charged }, &period.of).0;
+        let length_until =
+            |until: Timestamp| self.lengths(&Period { until, ..period.charged }, (&period.of, period.origin)).0;
         let bounds = schedule.discounts.iter().flat_map(|(span, _)| [span.from, span.end()]);
         let bounds: BTreeSet<_> = bounds.filter(|at| part.contains(*at)).chain([part.from, part.until]).collect();
         let mut sum = 0;
@@ -249,14 +256,16 @@ impl Fee {
     }
 
     /// What `part` of the period `of` costs, and nothing where it is empty.
-    fn cost(&self, quantity: Quantity, part: &Period, of: &Period) -> Option<Money> {
+    fn cost(&self, quantity: Quantity, part: &Period, of: (&Period, Timestamp)) -> Option<Money> {
         if part.from < part.until { self.share(quantity, part, of) } else { Some(Money::ZERO) }
     }
 
-    /// How long a part of a period is, and the period, in nanoseconds.
-    fn lengths(&self, part: &Period, of: &Period) -> (i64, i64) {
+    /// How long a part of a period is, and the period, in nanoseconds. Days count from `origin`.
+    fn lengths(&self, part: &Period, (of, origin): (&Period, Timestamp)) -> (i64, i64) {
         let whole = self.days.map_or(of.until.0 - of.from.0, |days| i64::from(days) * DAY);
-        (if part == of { whole } else { whole.min(part.until.0 - part.from.0) }, whole)
+        let elapsed =
+            |until| if (Period { from: origin, until }) == *of { whole } else { whole.min(until.0 - origin.0) };
+        (elapsed(part.until) - elapsed(part.from), whole)
     }
 
     /// Whether an instant lies within one of its periods, and not where it begins.
@@ -265,11 +274,11 @@ impl Fee {
     }
 
     /// What `part` of the period `of` costs.
-    fn share(&self, quantity: Quantity, part: &Period, of: &Period) -> Option<Money> {
+    fn share(&self, quantity: Quantity, part: &Period, (of, origin): (&Period, Timestamp)) -> Option<Money> {
         let (active, whole) = match self.period {
             FeePeriod::Day => (part.until.0 - part.from.0, DAY),
             _ if part == of || self.prorate == Prorate::None => (1, 1),
-            _ => self.lengths(part, of),
+            _ => self.lengths(part, (of, origin)),
         };
         // 10^21 * 10^21 * 3.2 * 10^16 stays far below 256 bits.
         let product = I256::from(self.amount.0) * I256::from(quantity.0) * I256::from(active);

@@ -133,6 +133,7 @@ impl<'a> UsageStage<'a> {
         for slice in slices {
             self.divide((price, &price.ladder), &slice, pool, &shares.0, &shares.1, None);
         }
+        self.order_by_days(price, first, members);
         self.share(price, PricePart::YearToDate, rest.0.max(0), pool, &shares);
         self.per_record(price, pool, members, None).ok_or_else(overflow)?;
 

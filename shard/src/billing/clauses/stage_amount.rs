@@ -7,6 +7,7 @@ use super::derived::{DerivedLine, derived, overflow, tier_of};
 use super::settled_amounts::Ceilings;
 use super::shared_cycle::OtherDays;
 use crate::base::id::AccountId;
+use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::base::time::Period;
 use crate::billing::draft::{Draft, ItemIndex, Terms, change_of, take_parts};
@@ -45,6 +46,11 @@ impl<'a> Terms<'a> {
             let whole = if volume.measure == Measure::Spend { total.0 } else { quantity.0 };
             let in_cycle = || self.volume_of_other_days(clause, volume, &group, drafts).span(&volume.bands, whole);
             let span = progress.as_ref().map_or_else(in_cycle, |year| year.span(whole));
+            // Days with charges but without units are in the band of the cycle's other days.
+            let (span, whole) = match progress.is_none() && whole == 0 && span.to > 0 {
+                true => (LadderSpan { from: span.to - 1, ..span }, 1),
+                false => (span, whole),
+            };
             if let Some(progress) = &progress {
                 let brought: Vec<(usize, i128)> = match volume.measure {
                     Measure::Spend => indexes.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),

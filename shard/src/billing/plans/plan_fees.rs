@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::ClauseId;
 use crate::base::money::Quantity;
+use crate::base::rules::Rules;
 use crate::base::time::{Period, Timestamp};
 use crate::contract::document::Settle;
 use crate::contract::subscription::{ScheduledFee, SubscribedItem, Subscription};
@@ -15,9 +16,12 @@ use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
 use crate::pricing::fee::{Reduction, Schedule};
 
 /// They are numbered in the order in which they begin, so what happens later renames none of them.
-pub(in crate::billing) fn fees(own: &Subscription, phases: &[Phase<'_>]) -> Vec<Subscription> {
-    let mut all = Runs::default();
-    phases.iter().for_each(|phase| all.enter(phase));
+pub(in crate::billing) fn fees(own: &Subscription, phases: &[Phase<'_>], rules: Rules) -> Vec<Subscription> {
+    let (mut all, mut paid_since) = (Runs::default(), None);
+    for phase in phases {
+        all.enter(phase, paid_since.filter(|_| rules.shares_progress && phase.settle != Settle::Full));
+        paid_since = (phase.status == PhaseStatus::Active).then(|| paid_since.unwrap_or(phase.since));
+    }
     all.fees.sort_by_key(|fee| fee.schedule.span.from);
     let subscription = |(number, fee): (u32, ScheduledFee)| Subscription {
         id: ClauseId::new(&format!("{}/{number}", own.id)).expect("the id of such a subscription leaves room"),
@@ -34,12 +38,12 @@ pub(in crate::billing) fn fees(own: &Subscription, phases: &[Phase<'_>]) -> Vec<
 pub(super) fn lowers_fees(
     subscription: &Subscription,
     (phases, active): (&[Phase<'_>], &[Span]),
-    change: Timestamp,
-    period: &Period,
+    (change, period): (Timestamp, &Period),
+    rules: Rules,
 ) -> bool {
     let cost = |phases: &[Phase<'_>], active: &[Span]| {
         let mut sum = 0_i128;
-        for run in fees(subscription, phases) {
+        for run in fees(subscription, phases, rules) {
             let SubscribedItem::PlanFee(fee) = &run.what else { continue };
             for span in active.iter().filter_map(|span| span.and(&run.span)) {
                 let parts = fee.fee.due_in(period, fee.quantity, &run.schedule(fee, span), Timestamp::END, false);
@@ -71,7 +75,8 @@ struct Runs<'c> {
 }
 
 impl<'c> Runs<'c> {
-    fn enter(&mut self, phase: &Phase<'c>) {
+    /// `paid_since` is the start of the active phases directly before this one.
+    fn enter(&mut self, phase: &Phase<'c>, paid_since: Option<Timestamp>) {
         let mut ended = std::mem::take(&mut self.running);
         for own in &phase.plan.fees {
             let mut next = scheduled(own, phase);
@@ -95,6 +100,7 @@ impl<'c> Runs<'c> {
                 None => (),
             }
             if phase.status == PhaseStatus::Active && !next.quantity.is_zero() {
+                next.schedule.follows = paid_since;
                 self.replace_whole(&running, &mut next, phase);
                 self.running.insert(&own.id, vec![self.fees.len()]);
                 self.fees.push(next);

@@ -75,7 +75,8 @@ pub fn expand(
         let mut phases = timeline(plan, &own.span, catalogue, calendar);
         // A change after the customer's end never happens, so it must not reprice the days before it.
         phases.retain(|phase| hierarchy.end_in(cycle).is_none_or(|end| phase.span.from < end));
-        let (mut fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, (cycle, rules)));
+        let (mut fees, mut own_discounts) =
+            (fees(own, &phases, rules), Discounts::new(&phases, calendar, (cycle, rules)));
         own_discounts.add_fees(&phases, &mut fees);
         expanded.subscriptions.extend(fees);
 
@@ -91,7 +92,7 @@ pub fn expand(
         expanded.subscriptions.extend(plans.iter().flat_map(|(time, plan)| minima(own, plan, time, catalogue)));
         discounts.extend((!own_discounts.is_empty()).then_some((own, own_discounts)));
         let first = terms.grants.len();
-        let lowers_fees = |change, of: &Period| lowers_fees(own, (&all_phases, &active), change, of);
+        let lowers_fees = |change, of: &Period| lowers_fees(own, (&all_phases, &active), (change, of), rules);
         terms.grants.extend(match rules.shares_progress {
             true => grants(&own.id, (&phases, &Lineages::new(&all_phases)), &period, &lowers_fees),
             false => v3::grants::grants(&own.id, &phases, &period, &lowers_fees),

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::attribute::{in_steps, prorata, prorata_parts};
 use super::measure::{MeasuredSeries, Window};
 use super::precision::decimals_of_tier;
-use super::progress::Progress;
+use super::progress::{Progress, keep_tier_cap};
 use super::usage_stage::{ChargePart, ChargeReason, Members, PoolKeys, UsageStage, sum};
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
@@ -145,6 +145,7 @@ impl<'a> UsageStage<'a> {
             }),
         };
         charged.ok_or_else(overflow)?;
+        keep_tier_cap(ladder, &mut slices, self.progress.tier_cost);
         for slice in &slices {
             self.divide((price, ladder), slice, pool, members, &weights, window);
         }

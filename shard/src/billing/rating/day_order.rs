@@ -11,10 +11,11 @@ impl UsageStage<'_> {
     /// Redistributes a pool's charges from `first` on. A series keeps its share of each tier, however it is cut into
     /// days. Returns whether any charge moved.
     #[inline]
-    pub(super) fn order_by_days(&mut self, price: &Price, first: usize, members: &Members) -> bool {
+    pub(in crate::billing) fn order_by_days(&mut self, price: &Price, first: usize, members: &Members) -> bool {
         let is_cut = members.windows(2).any(|pair| self.used[pair[0]].time != self.used[pair[1]].time)
             && self.context.rules.shares_progress
-            && (price.attribution, price.period) == (Attribution::Prorata, PoolPeriod::Cycle);
+            && price.attribution == Attribution::Prorata
+            && matches!(price.period, PoolPeriod::Cycle | PoolPeriod::ContractYear);
         if is_cut {
             self.deal_by_days(first, members);
         }

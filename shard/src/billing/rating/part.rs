@@ -2,6 +2,7 @@
 //! pool goes on from part to part (docs/pricing/rules/versions.md). What a part costs is `pricing/rate.rs`'s matter.
 
 use super::measure::Window;
+use super::progress::{capped_tier_cost, keep_tier_cap};
 use super::usage_stage::{Members, UsageStage, sum};
 use crate::base::money::Quantity;
 use crate::billing::body::bill::Source;
@@ -42,7 +43,11 @@ impl UsageStage<'_> {
                 continue;
             }
             let end = begin.checked_add(part).ok_or_else(overflow)?;
-            for slice in ladder.charge_part(begin, end, whole).ok_or_else(overflow)? {
+            let mut slices = ladder.charge_part(begin, end, whole).ok_or_else(overflow)?;
+            if self.context.rules.shares_progress {
+                keep_tier_cap(ladder, &mut slices, capped_tier_cost(ladder, begin, &self.charges[first..]));
+            }
+            for slice in slices {
                 self.divide((price, ladder), &slice, pool, members, &own, Some(window));
             }
             begin = end;

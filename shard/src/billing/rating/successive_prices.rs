@@ -1,7 +1,10 @@
 //! Charges the parts of split pools in order of time. Tiers, free units, rounding and limits run on from part to part.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+
 use super::attribute::{Parts, prorata, prorata_parts};
-use super::progress::{Progress, SharedMaximum};
+use super::progress::{Progress, SharedMaximum, capped_tier_cost};
 use super::split_pools::{PoolPart, PriceTerm};
 use super::usage_stage::{Ladders, Members, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity};
@@ -71,9 +74,11 @@ impl<'a> UsageStage<'a> {
         self.add_up_charges(0, &mut charged);
         for part in parts {
             let (((price, _), keys, _), first) = (&pools[part.pool.position], self.charges.len());
+            let before = Quantity(part.earlier(self, |index| paid[index]));
             self.progress = Progress {
                 free_used: Quantity(part.earlier(self, |index| brought[index] - paid[index])),
-                before: Quantity(part.earlier(self, |index| paid[index])),
+                before,
+                tier_cost: self.earlier_tier_cost(part, before),
                 after: Quantity(part.later(self, |index| paid[index])),
                 has_later_flat_fee: part.later(self, |index| self.price_of(index).flat_when_zero.into()) > 0,
                 shared_maximum: Some(self.maximum_of(part, &charged)),
@@ -105,6 +110,13 @@ impl<'a> UsageStage<'a> {
             self.charge_minimum(&bearers, Money(least), total(&pool.series, |index| charged[index].abs()))?;
         }
         Ok(())
+    }
+
+    fn earlier_tier_cost(&self, part: &PoolPart<'_>, before: Quantity) -> Money {
+        let series = LazyCell::new(|| BTreeSet::from_iter(&part.pool.series));
+        let earlier = self.charges.iter().filter(|charge| self.used[charge.item].at < part.time.from);
+        let ladder = &self.price_of(part.members[0]).ladder;
+        capped_tier_cost(ladder, before, earlier.filter(|charge| series.contains(&charge.item)))
     }
 
     fn add_up_charges(&self, first: usize, by_series: &mut [i128]) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::calendar::time_of;
 use super::exact::{Exact, Total as _, exact, rounded, whole};
-use super::ladder::{Slice, ladder, ladder_part, rate_of, tiers_of, time_weighted_tiers};
+use super::ladder::{Slice, ladder, ladder_part, rate_of, tiers_of, time_weighted_tiers, within_caps};
 use super::line::Line;
 use super::measure::{HOUR, Span, counted_of};
 use super::pool::{ALWAYS, Pool, PricedUse, parts, stretches, take};
@@ -32,7 +32,7 @@ pub fn charge(pool: &mut Pool<'_>, price: &Value, span: Span, reached: Option<us
     let from = lines.len();
     let total: Exact = pool.iter().map(|used| &used.units).total();
     if !total.is_zero() {
-        let mut begin = whole(0);
+        let (mut begin, mut costs) = (whole(0), Vec::<(Exact, Exact)>::new());
         for (hours, price) in &versions {
             let units: Exact = pool.iter().map(|used| used.units_in(hours)).total();
             let end = &begin + units;
@@ -42,7 +42,7 @@ pub fn charge(pool: &mut Pool<'_>, price: &Value, span: Span, reached: Option<us
                 }
                 1 => ladder(price, &total, reached),
                 _ if end == begin => Vec::new(),
-                _ => ladder_part(price, &begin, &end, &total),
+                _ => within_caps(price, ladder_part(price, &begin, &end, &total), &begin, &mut costs),
             };
             apply_tiers(pool, price, slices, sequence, lines, hours);
             begin = end;

@@ -109,6 +109,25 @@ pub fn ladder_part(price: &Value, begin: &Exact, end: &Exact, whole: &Exact) -> 
     }
 }
 
+/// A graduated tier's cap holds for all parts together. `costs` has the earlier slices, each with its tier's start.
+pub fn within_caps(
+    price: &Value,
+    mut slices: Vec<Slice>,
+    begin: &Exact,
+    costs: &mut Vec<(Exact, Exact)>,
+) -> Vec<Slice> {
+    let (tiers, is_graduated) = (tiers_of(price), text(&price["model"], "").starts_with("graduated"));
+    for (tier, units, amount) in &mut slices {
+        let start = tier.checked_sub(1).map_or(whole(0), |below| number(&tiers[below]["up_to"], "0"));
+        if let Some(cap) = tiers[*tier]["cap"].as_str().filter(|_| is_graduated && start < *begin && !units.is_zero()) {
+            let earlier: Exact = costs.iter().filter(|(from, _)| *from >= start).map(|(_, cost)| cost).total();
+            *amount = amount.clone().min((exact(cap) - earlier).max(whole(0)));
+        }
+        costs.push((start, amount.clone()));
+    }
+    slices
+}
+
 /// A level walks the ladder: each unit pays its slice's rate for the share of the cycle in which it was there, each
 /// tier that the peak reached its flat part in full (docs/pricing/rules/charge-models.md). `stretches`: units from one
 /// height of the ladder to another, and the nanoseconds for which they were there.

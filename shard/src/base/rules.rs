@@ -81,6 +81,8 @@ pub struct Rules {
     pub reprices_after_maximums: bool,
     /// A coupon belongs to its own months of a fee also on the bill that charges the fee.
     pub dates_coupons_on_any_bill: bool,
+    /// Minimums and commitments count each other, and the stages from `limits` on have a fixed order.
+    pub settles_floors_together: bool,
 }
 
 impl Rules {
@@ -117,6 +119,7 @@ impl Rules {
             evaluates_triggers_first: machine >= 4,
             reprices_after_maximums: machine >= 4,
             dates_coupons_on_any_bill: machine >= 4,
+            settles_floors_together: machine >= 4,
         }
     }
 
@@ -180,6 +183,8 @@ pub enum Feature {
     /// The ledger has value dates, reports changed bills, and releases advances that a negative bill leaves.
     DatedLedger,
 
+    /// Floors can count fees and be due without usage, and commitments can carry amounts between years.
+    FloorTerms,
     /// The metadata records how far the series of scheduled backups goes.
     BackupSeries,
     /// Nodes answer the calls that read what a producer has sent.
@@ -204,6 +209,7 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
+            FloorTerms => 4,
             BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding | RecordedAdditions
             | GrantDurations => 4,
         }

@@ -28,6 +28,9 @@ pub const HOUR: i64 = 60 * MINUTE;
 /// Nanoseconds in a day.
 pub const DAY: i64 = 24 * HOUR;
 
+/// Cycles of a contract year.
+pub const YEAR: u32 = 12;
+
 impl Timestamp {
     /// The first instant of [`YEARS`].
     pub const FIRST: Timestamp = Timestamp(0);

@@ -11,6 +11,7 @@ use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
 use super::clauses::derived::{DerivedLine, derived};
 use super::clauses::subjects::subject_of;
+use super::floors::counting::TrueUp;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
 use super::rating::usage_stage::{ChargeReason, PricedSeries};
@@ -67,6 +68,8 @@ pub struct Draft<'a> {
     pub year_to_date: BTreeMap<usize, Vec<usize>>,
     /// Of those items below zero: the weights of money (`None`) and of the funders that still await their share.
     pub(super) year_to_date_funding: Vec<(usize, BTreeMap<Option<BalanceKey>, Money>)>,
+    /// The charges of floors, by item.
+    pub(super) true_ups: BTreeMap<usize, TrueUp<'a>>,
     /// Whether each trigger that has been evaluated is met.
     pub(super) triggers: BTreeMap<&'a ClauseId, bool>,
     /// Replaces [`Terms::narrowest`], by item, for the exclusive groups that an unmet trigger has left.
@@ -130,6 +133,7 @@ impl<'a> Draft<'a> {
             returned_tallies: Vec::new(),
             year_to_date: BTreeMap::new(),
             year_to_date_funding: Vec::new(),
+            true_ups: BTreeMap::new(),
             triggers: BTreeMap::new(),
             narrowest: BTreeMap::new(),
         }
@@ -530,47 +534,6 @@ impl<'a> Terms<'a> {
     pub fn taken(&self, clause: &Clause, draft: &Draft<'_>, item: usize) -> Money {
         let own = draft.sum(item, |own| own.stage == clause.stages()[0]);
         -own.expect("parts of what the item's net was are no larger than that")
-    }
-
-    /// What was used of a balance when the cycle began.
-    pub fn used_of(&self, balance: &BalanceKey) -> Money {
-        self.balances.get(balance).copied().unwrap_or_default()
-    }
-
-    /// What bills of later cycles added to a balance, where this is a correction.
-    pub fn used_later(&self, balance: &BalanceKey) -> Money {
-        self.drawn_later.get(balance).copied().unwrap_or_default()
-    }
-
-    /// What all bills and refunds so far did to a balance. `None` on overflow.
-    pub fn posted_to(&self, balance: &BalanceKey) -> Option<Money> {
-        let own = self.drawn.get(balance).copied().unwrap_or_default();
-        self.used_of(balance).checked_add(self.used_later(balance))?.checked_add(own)
-    }
-
-    /// What is left of an amount that is drawn from: bills of later cycles may have drawn of it before a correction,
-    /// which still takes back nothing that the cycle's earlier bills drew. What came back later was not there yet.
-    /// `drafts` have what comes back to it in the cycle itself. `None` on overflow.
-    pub fn left_of(&self, balance: &BalanceKey, amount: Money, drafts: &[Draft<'_>]) -> Option<Money> {
-        let later = self.used_later(balance).max(Money::ZERO);
-        let left = amount.checked_sub(self.used_of(balance))?.checked_sub(later)?;
-        let drawn = self.drawn.get(balance).copied().unwrap_or_default();
-        let restored = self.restored(balance)?;
-        if restored.is_zero() {
-            return Some(left.max(drawn));
-        }
-
-        // Where less comes back to it than the earlier bills gave, others may have used that: so much less is left.
-        let comes_back = drafts.iter().filter_map(|draft| Some(-draft.balances.get(balance)?.change));
-        let comes_back = checked_sum(comes_back)?.max(Money::ZERO).min(restored);
-        Some(left.max(drawn.checked_add(comes_back)?))
-    }
-
-    /// What earlier bills of the cycle gave back to a balance that had paid for something. `None` on overflow.
-    pub(super) fn restored(&self, balance: &BalanceKey) -> Option<Money> {
-        let is_it = |key: &BalanceKey| key.paid().and_then(|(_, by)| by).is_some_and(|by| by == *balance);
-        let ahead = self.drawn.iter().filter(|(key, amount)| **amount < Money::ZERO && is_it(key));
-        checked_sum(ahead.map(|(_, amount)| -*amount))
     }
 
     /// Who pays for an account; the payer of the root where it is not named or not known.

@@ -24,10 +24,11 @@ use super::plans::plan_terms::{PlanTerms, expand};
 use super::rating::rating_input::{CounterOrder, RatingInput, gather, sized_series, with_sizes};
 use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
 use super::usage_lines::begin_drafts;
+use super::v3;
 use crate::base::money::Quantity;
 use crate::contract::succession::Successions;
 use crate::contract::terms::{Clause, Contract};
-use crate::pricing::order::Stage;
+use crate::pricing::order::{Stage, StageSet};
 
 /// The bills of a hierarchy's cycle, one for each payer with usage, by payer.
 pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
@@ -114,7 +115,7 @@ pub(super) fn fold_under<'a>(
     if has_commission {
         return_commission(input, contract, &used, &mut charged).ok_or_else(commission_overflow)?;
     }
-    let stages = contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages);
+    let stages = &input.stages(contract)[..];
     let mut unpriced = unpriced;
     for (index, reason) in &charged.dropped {
         let used = &used[*index];
@@ -149,14 +150,15 @@ pub(super) fn fold_under<'a>(
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
         };
-        let bit = |stage: &Stage| 1u32 << *stage as u32;
-        let with_clauses = contract.clauses.iter().flat_map(Clause::stages).fold(0, |all, stage| all | bit(stage));
-        let repricing = bit(&Stage::PrivateRates) | bit(&Stage::UsageCommitment) | bit(&Stage::UsageWaiver);
-        if input.rules.reprices_after_maximums && with_clauses & repricing != 0 {
+        let active = StageSet::from_iter(contract.clauses.iter().flat_map(Clause::stages).copied());
+        let repricing = [Stage::PrivateRates, Stage::UsageCommitment, Stage::UsageWaiver];
+        if input.rules.reprices_after_maximums && repricing.iter().any(|stage| active.contains(*stage)) {
             drafts.iter_mut().for_each(Draft::spread_maximums);
         }
-        for stage in stages.iter().filter(|stage| with_clauses & bit(stage) != 0 && **stage != Stage::Rounding) {
-            terms.apply_with(*stage, &mut drafts, &mut memory.charge_names)?;
+        let active = StageSet::from_iter(stages.iter().copied().filter(|stage| active.contains(*stage)));
+        match input.rules.settles_floors_together {
+            true => terms.apply_stages(active, &mut drafts, &mut memory.charge_names)?,
+            false => v3::floors::apply_stages(&terms, active, &mut drafts, &mut memory.charge_names)?,
         }
         terms.refill_funders(None, &mut drafts)?;
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;

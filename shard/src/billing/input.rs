@@ -13,6 +13,7 @@ use crate::contract::currency::Exchange;
 use crate::contract::invoiced::SettledAmounts;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
+use crate::pricing::order::{Order, order_under};
 use crate::usage::observation::Entry;
 use crate::usage::series::SeriesKey;
 
@@ -63,6 +64,14 @@ impl FoldInput<'_> {
         self.hierarchy.calendar.period(self.cycle)
     }
 
+    /// The stages of the bills in their order, under a contract that is in force.
+    pub fn stages(&self, contract: Option<&Contract>) -> Order {
+        order_under(
+            self.rules,
+            contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&self.catalogue.stages),
+        )
+    }
+
     /// Whether the contract or the customer ends with this cycle, which then settles fees and contract years.
     pub fn is_last_cycle(&self, contract: Option<&Contract>) -> bool {
         contract.is_some_and(|own| own.until == Some(self.cycle.next())) || self.hierarchy.end_in(self.cycle).is_some()
@@ -108,6 +117,11 @@ pub enum FoldError {
          usage or the price that caused it"
     )]
     TooLargeToCredit { payer: AccountId },
+    #[error(
+        "`stages` has an order that is no longer supported: it gives a total of {stated}, and the supported order \
+         gives {supported}; to accept that, set `stages: {replacement}`"
+    )]
+    StageOrder { stated: String, supported: String, replacement: String },
     #[error("account '{0}' has usage but does not belong to the hierarchy")]
     UnknownAccount(AccountId),
 }

@@ -3,9 +3,11 @@
 
 pub mod adjustments;
 pub mod annual;
+mod balance_draws;
 mod bill_builder;
 pub mod body;
 pub mod clauses;
+pub mod floors;
 pub(crate) mod fold_memory;
 pub mod invoicing;
 pub(crate) mod open_items;

@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::commitment::YEAR;
 use crate::base::id::{AccountId, BadId, ClauseId, Currency};
-use crate::base::time::{CycleId, DAY, Period, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp, YEAR};
 
 /// What a balance counts. Amounts, or units in the decimals of an amount; never below zero but for corrections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,7 +87,7 @@ pub enum BalanceKind {
     LaterAmount,
     /// The units that were used of a grant. It names the subscription, the plan and the allowance.
     Allowance,
-    /// What a minimum has filled up, and later cycles have not had back yet.
+    /// The true-ups of a minimum that later cycles have not had back yet, or the carry into a commitment's year.
     CarriedOver,
     /// What of `Refunded` went back with other taxes than its fee has, as `*`, and beside that the base of each of
     /// these taxes. A base is below zero where a refund has taken back a tax that its bill had returned.
@@ -178,6 +177,11 @@ const OF_PAYER: &str = "/payer";
 
 /// The subject of the memos that say how a bill has rounded an amount.
 pub(crate) const ROUNDING: &str = "rounding";
+
+/// The subject of the memos that explain a shortfall. No amount depends on them.
+pub(crate) const SHORTFALL_FIGURES: &str = "shortfall";
+
+const FOLLOWS: &str = "follows";
 
 /// How far the pool of a contract year has come.
 const POOL_PROGRESS: [BalanceKind; 7] = {
@@ -370,6 +374,27 @@ impl BalanceKey {
     pub(crate) fn memo((subject, field): (&str, &str), names: &[&str]) -> BalanceKey {
         let of = names.iter().fold(format!("*/{subject}/{field}"), |of, name| of + "/" + &escaped(name));
         BalanceKey::new(BalanceKind::Tally, &of)
+    }
+
+    /// The mark of a cycle whose bills depend on all earlier spend of a commitment.
+    pub(crate) fn follower(commitment: &ClauseId, cycle: CycleId) -> BalanceKey {
+        BalanceKey { period: Some(cycle.period()), ..BalanceKey::memo((FOLLOWS, "year"), &[commitment.as_str()]) }
+    }
+
+    #[doc(hidden)]
+    pub fn is_follower(&self) -> bool {
+        self.is_memo(FOLLOWS)
+    }
+
+    /// The part of a prepayment's draws that has paid shortfalls.
+    pub(crate) fn prepaid_shortfalls(prepayment: &ClauseId) -> BalanceKey {
+        BalanceKey::memo(("prepaid", "shortfalls"), &[prepayment.as_str()])
+    }
+
+    /// Whether it only explains the amounts of a bill.
+    #[doc(hidden)]
+    pub fn is_explanation(&self) -> bool {
+        self.is_memo(SHORTFALL_FIGURES)
     }
 
     /// Whether it records how a bill has rounded a top-up or an automatic credit.

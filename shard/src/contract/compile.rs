@@ -226,6 +226,7 @@ impl<'a> Compiler<'a> {
         // The checks between clauses need every clause compiled.
         let clauses: Vec<Clause> = clauses.into_iter().collect::<Option<_>>()?;
         self.check_conflicts(&clauses);
+        self.check_renewals(&clauses);
         self.check_currencies(&clauses);
         self.check_shares(&clauses);
         let agreements = self.agreements(&clauses);

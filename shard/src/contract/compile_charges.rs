@@ -3,15 +3,14 @@
 
 use std::sync::Arc;
 
-use super::commitment::Commitment;
 use super::compile::{AMOUNT_MAX, Compiler};
 use super::credit::{Credit, FixedDiscount};
 use super::document_clause::{
     CreditDocument, CreditStage, CustomLineDocument, FeeDocument, FeePer, FixedDiscountDocument, MaximumDocument,
     Measure, MinimumDocument, PercentFeeDocument, PrepaymentDocument, TaxDocument,
 };
-use super::document_commitment::{CommitmentDocument, UsageCommitmentDocument};
-use super::document_scope::{LadderPeriod, TierModel};
+use super::document_commitment::UsageCommitmentDocument;
+use super::document_scope::{LadderPeriod, Per, TierModel};
 use super::fee::{Custom, CustomLine, Fee, Limit, PercentFee};
 use super::prepayment::{Prepayment, Purchase};
 use super::scope::Scope;
@@ -20,7 +19,6 @@ use super::tax::{Tax, TaxRate};
 use super::terms::Mechanism;
 use super::usage_commitment::{TrueUp, UsageCommitment};
 use super::year::AnnualMeasure;
-use super::year::YEARS_MAX;
 use crate::base::id::check_name;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::problem::DocumentPath;
@@ -78,65 +76,6 @@ impl Compiler<'_> {
             sharing: own.sharing,
             priority: own.priority,
         })
-    }
-
-    pub(super) fn commitment(
-        &mut self,
-        id: &str,
-        own: &CommitmentDocument,
-        effective: CycleId,
-        path: &DocumentPath,
-    ) -> Mechanism {
-        let starts = own.starts.unwrap_or(effective);
-        if starts > effective {
-            let message = format!(
-                "the first contract year of clause {id} starts in {starts}, after the clause takes effect in \
-                 {effective}"
-            );
-            self.problems.error(
-                &path.key("starts"),
-                message,
-                "set `starts` to the clause's first cycle, or to an earlier cycle",
-            );
-        }
-
-        // Each contract year has its own committed amount.
-        let years_place = path.key("years");
-        if own.years.is_empty() || own.years.len() > YEARS_MAX as usize {
-            let message = format!("clause {id} has {} years", own.years.len());
-            self.problems.error(
-                &years_place,
-                message,
-                format!("list the committed amount for each of 1 to {YEARS_MAX} contract years"),
-            );
-        }
-        let mut years = Vec::with_capacity(own.years.len());
-        for (index, text) in own.years.iter().enumerate() {
-            years.push(number(text, "year", AMOUNT_MAX, &years_place.index(index), &mut self.problems));
-        }
-
-        // Marketplace spend counts towards the commitment only up to a share.
-        let marketplace = own.marketplace.as_ref().map(|scope| self.scope(id, scope, &path.key("marketplace")));
-        let marketplace_share = number(
-            &own.marketplace_share,
-            "marketplace_share",
-            Rate::ONE,
-            &path.key("marketplace_share"),
-            &mut self.problems,
-        );
-
-        Mechanism::Commitment(Box::new(Commitment {
-            share: self.share(&own.percent, &path.key("percent")),
-            base: own.base,
-            prorate: own.prorate,
-            starts,
-            years,
-            marketplace,
-            marketplace_share,
-            credits_reduce: own.credits_reduce,
-            payer: own.payer.clone(),
-            own_bill: own.own_bill,
-        }))
     }
 
     pub(super) fn usage_commitment(
@@ -261,7 +200,7 @@ impl Compiler<'_> {
                 help,
             );
         }
-        own.true_up.then(|| TrueUp { rate, payer: own.payer.clone() })
+        own.true_up.then(|| TrueUp { rate, payer: own.payer.clone(), is_discounted: own.discount_true_up })
     }
 
     pub(super) fn prepayment(&mut self, id: &str, own: &PrepaymentDocument, path: &DocumentPath) -> Mechanism {
@@ -340,7 +279,17 @@ impl Compiler<'_> {
         }
 
         let (base, per, account) = (own.base, own.per, own.account.clone());
-        Mechanism::PercentFee(Box::new(PercentFee { base, tiers, tiered, minimum, prorating, per, account, service }))
+        Mechanism::PercentFee(Box::new(PercentFee {
+            only_if_used: own.only_if_used.unwrap_or(true),
+            base,
+            tiers,
+            tiered,
+            minimum,
+            prorating,
+            per,
+            account,
+            service,
+        }))
     }
 
     pub(super) fn fee(&mut self, own: &FeeDocument, path: &DocumentPath) -> Mechanism {
@@ -403,6 +352,11 @@ impl Compiler<'_> {
         let amount = self.amount(&own.amount, "amount", path);
         let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, path);
         let service = self.service(&own.id, own.service.as_deref(), path);
+        if own.only_if_used == Some(true) && (own.per == Per::Customer || own.payer.is_some()) {
+            let message =
+                format!("clause {} sets `only_if_used`, which applies only to a minimum for each payer", own.id);
+            self.problems.error(&path.key("only_if_used"), message, "set `per: payer`, and remove `payer`");
+        }
         Mechanism::Minimum(Limit {
             amount,
             prorating,
@@ -410,6 +364,8 @@ impl Compiler<'_> {
             payer: own.payer.clone(),
             service,
             carries_over: own.carry_over,
+            only_if_used: own.only_if_used.unwrap_or(true),
+            counts_fees: own.counts_fees,
         })
     }
 
@@ -423,6 +379,8 @@ impl Compiler<'_> {
             payer: None,
             service: own.id.as_str().into(),
             carries_over: false,
+            only_if_used: false,
+            counts_fees: false,
         })
     }
 

@@ -383,6 +383,20 @@ impl ClauseDocument {
         self.heading().id
     }
 
+    /// Whether it has a term of a minimum or a commitment that machine version 3 cannot read.
+    pub fn has_floor_terms(&self) -> bool {
+        match self {
+            ClauseDocument::Minimum(minimum) => minimum.counts_fees || minimum.only_if_used.is_some(),
+            ClauseDocument::PercentFee(fee) => fee.only_if_used.is_some(),
+            ClauseDocument::UsageCommitment(commitment) => commitment.discount_true_up,
+            ClauseDocument::Commitment(terms) => {
+                let carries = terms.rollover.is_some() || terms.carry_surplus || terms.replaces.is_some();
+                carries || terms.counts_fees || terms.on_end.is_some() || !terms.percent_by_year.is_empty()
+            }
+            _ => false,
+        }
+    }
+
     /// `effective` and `until`, if a credit or a coupon can be such a clause.
     pub(crate) fn grant_dates_mut(&mut self) -> Option<[&mut Option<CycleOrDay>; 2]> {
         match self {

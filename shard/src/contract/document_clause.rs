@@ -293,10 +293,12 @@ clause!(
         /// How `tiers` apply to the spend. Default: `graduated`, which gives one bill line per tier.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         model: Option<TierModel>,
-        /// Minimum fee for each payer or account that has charges in `scope`. If the computed fee is lower, a separate
-        /// line charges the difference.
+        /// Minimum fee for each payer in `scope`, or for each account with charges in it. It has a separate line.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         minimum: Option<String>,
+        /// If true, a payer without charges in `scope` does not owe the `minimum`. Default: false.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        only_if_used: Option<bool>,
         /// How the minimum fee is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `days`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
@@ -369,8 +371,8 @@ clause!(
 );
 
 clause!(
-    /// A minimum spend for each billing cycle, applied in stage `limits`. If the net charges in `scope` total less than
-    /// `amount`, a true-up line charges the difference. Charges that a `stage: before` credit paid count as spend.
+    /// A minimum spend for each billing cycle, which is due even without usage. If the charges in `scope` total less
+    /// than `amount` after discounts, a true-up line charges the difference. Charges that a credit pays count in full.
     MinimumDocument {
         /// The bill lines that count towards the minimum. Default: all lines.
         #[serde(default)]
@@ -383,18 +385,23 @@ clause!(
         /// How the limit (`amount`) is prorated if it starts (`from`) or ends (`to`) mid-cycle. Default: `days`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// Day or timestamp at which the minimum spend starts to apply. Default: the clause's
-        /// start.
+        /// Day or timestamp at which the minimum spend starts to apply. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
         /// Day or timestamp at which the minimum spend ends (exclusive). Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
-        /// Whether the minimum applies to each payer that has charges in `scope`, or to all payers together.
+        /// For each payer in `scope`, or for all together. Default: `customer`, unless the clause names an account.
         #[serde(default)]
         per: Per,
+        /// If true, a payer without charges in `scope` owes nothing. Only with `per: payer`. Default: false.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        only_if_used: Option<bool>,
+        /// If false, fees and custom lines of the contract count only if `scope` names them. Default: true.
+        #[serde(default, skip_serializing_if = "is_default")]
+        counts_fees: bool,
         /// The payer that is billed if spend is below the minimum. With `per: payer`, the minimum then applies only to
-        /// this payer, even without usage. With `per: customer`, the default is the root account's payer.
+        /// this payer. With `per: customer`, the default is the root account's payer.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The service that the true-up appears under on the bill. Default: the clause's `id`.

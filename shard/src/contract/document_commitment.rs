@@ -10,23 +10,18 @@ use crate::base::time::CycleId;
 
 clause!(
     /// An annual spend commitment, with an optional discount across services. A contract year is twelve billing cycles,
-    /// counted from `starts`. The discount applies in stage `cross_service_percent`. Any shortfall is charged in stage
-    /// `shortfall`.
+    /// counted from `starts`. The discount applies in stage `cross_service_percent`.
     ///
-    /// The charges in `scope` count towards the commitment. They are measured after all discounts up to and including
-    /// stage `cross_service_percent`. By default, a charge still counts in full if a credit with `stage: before` paid
-    /// for it. Charges that the `marketplace` field selects are measured in the same way, but can satisfy only a
-    /// fraction of the commitment (`marketplace_share`). Spend above one year's commitment does not carry over to the
-    /// next year.
-    ///
-    /// If the counted spend is below the commitment, the difference is the shortfall. The shortfall is charged as one
-    /// line in the last cycle of the contract year, or in the clause's last cycle if the clause ends earlier. A billed
-    /// shortfall then counts as spend for that year. While a contract year is running, a later contract version must
-    /// keep the clause or end it with `until`.
+    /// All charges in `scope` count towards the commitment after their discounts, including fees and the true-ups of
+    /// minimums. Charges that a credit or a prepayment pays count in full. Taxes and purchases of prepayments do not
+    /// count. The year's last cycle bills the unspent part as a shortfall, which a prepayment can pay.
     CommitmentDocument {
         /// Percentage discount on the net amount of the lines in scope, from 0 to 100. Default: 0.
         #[serde(default = "zero")]
         percent: String,
+        /// A percentage for each entry of `years`, instead of `percent`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        percent_by_year: Vec<String>,
         /// The amount that the discount is computed from. Default: `remaining`.
         #[serde(default, skip_serializing_if = "is_default")]
         base: PercentBase,
@@ -52,16 +47,30 @@ clause!(
         /// `"0.25"` is 25 percent.
         #[serde(default = "quarter")]
         marketplace_share: String,
-        /// If true, charges that are paid by a credit with `stage: before` do not count towards the commitment.
-        /// Default: false.
+        /// If true, charges that a credit pays do not count towards the commitment. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         credits_reduce: bool,
         /// The payer that is billed for a shortfall. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// If true, the commitment is prorated when `until` ends a contract year early. For example, if the clause ends
-        /// after 9 of the year's 12 cycles, 9/12 of that year's amount is committed. Default: false, so the full amount
-        /// is committed.
+        /// If false, fees and custom lines of the contract count only if `scope` names them. Default: true.
+        #[serde(default, skip_serializing_if = "is_default")]
+        counts_fees: bool,
+        /// Largest fraction of a year's commitment that moves into the next year instead of being billed, from 0 to 1.
+        /// The last year moves nothing. Default: 0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rollover: Option<String>,
+        /// If true, spend above a year's commitment counts towards the next year. Default: false.
+        #[serde(default, skip_serializing_if = "is_default")]
+        carry_surplus: bool,
+        /// Id of a commitment that this one renews early. That commitment ends without a shortfall when this one
+        /// starts, and the unspent part of its running year is added to this one's first year.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        replaces: Option<String>,
+        /// What is due if the clause, the contract or the customer ends before the last listed year. Default: `term`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        on_end: Option<OnEnd>,
+        /// If true, the same as `on_end: elapsed`.
         #[serde(default, skip_serializing_if = "is_default")]
         prorate: bool,
         /// If true, the shortfall is issued as a separate bill after the last cycle of the contract year is closed.
@@ -106,6 +115,9 @@ clause!(
         /// shortfall. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         true_up: bool,
+        /// If true, the true-up gets the discounts that the missing usage would have had. Default: true.
+        #[serde(default, skip_serializing_if = "is_default")]
+        discount_true_up: bool,
         /// The price charged for each unit that the customer committed to but did not use, from 0 to 10^9. Required if
         /// both `quantity` and `true_up` are set, and not allowed otherwise.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -123,6 +135,19 @@ clause!(
         starts: Option<CycleId>,
     }
 );
+
+/// The amount that is due when a commitment ends early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum OnEnd {
+    /// The unspent part of the running year, and all later years.
+    Term,
+    /// The unspent part of the running year.
+    Year,
+    /// The unspent part of the elapsed cycles. After 9 cycles, 9/12 of the year's amount is committed.
+    Elapsed,
+}
 
 fn quarter() -> String {
     "0.25".to_owned()

@@ -2,6 +2,7 @@
 
 use super::document_clause::{FeeBase, FeePer};
 use super::document_scope::Per;
+use super::floor::Floor;
 use super::steps::Steps;
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;
@@ -19,6 +20,8 @@ pub struct PercentFee {
     pub minimum: Money,
     /// Of the minimum.
     pub prorating: Prorating,
+    /// The minimum needs charges in the scope.
+    pub only_if_used: bool,
     pub per: FeePer,
     pub account: Option<AccountId>,
     pub service: Box<str>,
@@ -43,9 +46,7 @@ impl PercentFee {
             parts.push(FeePart { tier: Some(tier), base: Money(part), amount });
         }
         let sum = checked_sum(parts.iter().map(|part| part.amount))?;
-        if sum < minimum {
-            parts.push(FeePart { tier: None, base, amount: minimum.checked_sub(sum)? });
-        }
+        parts.push(FeePart { tier: None, base, amount: Floor::new(minimum, sum).true_up() });
         parts.retain(|part| !part.amount.is_zero());
         Some(parts)
     }
@@ -92,6 +93,10 @@ pub struct Limit {
     pub service: Box<str>,
     /// Of a minimum: what it filled up comes off later cycles.
     pub carries_over: bool,
+    /// Of a minimum for each payer: it needs charges in the scope.
+    pub only_if_used: bool,
+    /// Of a minimum: it counts the fees of other clauses.
+    pub counts_fees: bool,
 }
 
 #[cfg(test)]
@@ -128,6 +133,7 @@ mod tests {
                     prorate: from.map_or(Prorate::None, |_| Prorate::Time),
                     span: from.map_or(Span::ALWAYS, |from| Span { from: from.parse().unwrap(), to: None }),
                 },
+                only_if_used: true,
                 per: FeePer::Payer,
                 account: None,
                 service: "support".into(),

@@ -2,21 +2,21 @@
 //! so is not told again by every other command.
 
 use super::document::ContractDocument;
-use super::document_clause::FeeBase;
 use super::document_scope::TierModel;
+use super::floor::Coverage;
 use super::steps::Steps;
 use super::subscription::{PlanSubscription, SubscribedItem};
 use super::tax::TaxRate;
 use super::terms::{Clause, Contract, Mechanism};
-use crate::base::id::Currency;
+use crate::base::id::{ClauseId, Currency};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::problem::{DocumentPath, Problem, Problems, Severity};
+use crate::base::time::CycleId;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::{Catalogue, DiscountSize, Plan, Price, Sku};
 use crate::pricing::document::CatalogueDocument;
 use crate::pricing::document_fee::FeePeriod;
 use crate::pricing::document_price::{Model, TierBound};
-use crate::pricing::order::Stage;
 use crate::pricing::rate::Ladder;
 
 /// The amount that examples are told by.
@@ -48,14 +48,14 @@ pub fn of_catalogue(document: &CatalogueDocument, catalogue: &Catalogue) -> Vec<
 pub fn of_contract(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem> {
     let Ok(contract) = Contract::read(document) else { return Vec::new() };
     let mut hints = Hints::new(catalogue);
-    let prepayment = contract
-        .clauses
-        .iter()
-        .find(|own| matches!(own.mechanism, Mechanism::Prepayment(_)) && own.scope.is_everything());
     for (index, clause) in contract.clauses.iter().enumerate() {
         let path = DocumentPath::top().key("clauses").index(index);
         hints.clause(clause, contract.plans().next().is_some(), &path);
-        hints.beside_prepayment(clause, prepayment, &contract, &path);
+        hints.early_end(clause, &contract, &path);
+        let pays_all = matches!(clause.mechanism, Mechanism::Prepayment(_)) && Coverage::of(clause).is_everything();
+        if pays_all && contract.plans().next().is_some() {
+            hints.prepayment_beside_plans(&clause.id, &path);
+        }
     }
     for (index, own) in contract.subscriptions.iter().enumerate() {
         if let SubscribedItem::Plan(subscription) = &own.what {
@@ -185,40 +185,30 @@ impl<'c> Hints<'c> {
         }
     }
 
-    /// Rules that surprise in a contract whose `prepayment` pays for all kinds of charges.
-    fn beside_prepayment(
-        &mut self,
-        clause: &Clause,
-        prepayment: Option<&Clause>,
-        contract: &Contract,
-        path: &DocumentPath,
-    ) {
-        let Some(Clause { id: prepaid, exclude, .. }) = prepayment else { return };
-        let (id, stages) = (&clause.id, contract.stages.as_ref().unwrap_or(&self.catalogue.stages));
-        let position = |stage| stages.iter().position(|own| *own == stage);
-        let (message, help) = match &clause.mechanism {
-            Mechanism::PercentFee(fee)
-                if fee.base == FeeBase::Net && position(Stage::Prepayment) < position(Stage::Fees) =>
-            {
-                (
-                    format!("clause {id} charges no percentage on the usage that prepayment {prepaid} pays for"),
-                    "to include prepaid usage, set `base: list`, or put `fees` before `prepayment` in `stages`",
-                )
-            }
-            Mechanism::Commitment(_) if position(Stage::Prepayment) < position(Stage::Shortfall) => (
-                format!("a shortfall of clause {id} is billed in full, even if prepayment {prepaid} is not used up"),
-                "if the prepayment is the whole commitment, remove the commitment and give the prepayment an `until`",
-            ),
-            Mechanism::Prepayment(_) if id == prepaid && exclude.is_empty() && contract.plans().next().is_some() => (
-                format!(
-                    "prepayment {id} also pays plan fees; at a plan switch, the unused part of the old fee returns to \
-                     the prepayment, and only the next cycle can spend it"
-                ),
-                "to set the old fee off against the new one, limit the prepayment's `scope` to usage",
-            ),
-            _ => return,
-        };
-        self.problems.hint(path, message, help);
+    /// A prepayment for all kinds of charges also pays the fees of plans.
+    fn prepayment_beside_plans(&mut self, id: &ClauseId, path: &DocumentPath) {
+        let message = format!(
+            "prepayment {id} also pays plan fees; at a plan switch, the unused part of the old fee returns to the \
+             prepayment, and only the next cycle can spend it"
+        );
+        self.problems.hint(
+            path,
+            message,
+            "to set the old fee off against the new one, limit the prepayment's `scope` to usage",
+        );
+    }
+
+    /// A commitment that ends before its last year makes the later years due.
+    fn early_end(&mut self, clause: &Clause, contract: &Contract, path: &DocumentPath) {
+        let Mechanism::Commitment(commitment) = &clause.mechanism else { return };
+        let Some(last) = clause.until.into_iter().chain(contract.until).min().map(CycleId::previous) else { return };
+        let Some(year) = commitment.year_of(last).filter(|_| contract.renewal_of(&clause.id).is_none()) else { return };
+        let due = Money(commitment.years_due_at_end(&year).map(|year| year.amount.0).sum());
+        if !due.is_zero() {
+            let (id, due) = (&clause.id, due.in_currency(self.currency));
+            let message = format!("commitment {id} ends early, so {last} bills up to {due} for its remaining years");
+            self.problems.hint(path, message, "to waive those years, set `on_end: year`");
+        }
     }
 
     /// Several seats of plans on which nothing goes by the seat.

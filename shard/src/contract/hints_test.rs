@@ -55,23 +55,18 @@ fn a_clause_gets_a_hint_only_where_repricing_earlier_months_bypasses_it() {
 }
 
 #[test]
-fn a_prepayment_gets_hints_about_fees_shortfalls_and_plan_switches() {
+fn a_prepayment_beside_a_plan_and_an_early_end_get_hints() {
     let hints = |contract| hints_of(contract, "graduated", "cycle", "0.5");
     let wallet = json!({"id": "wallet", "mechanism": "prepayment", "amount": "1200"});
-    let support = |base| json!({"id": "support", "mechanism": "percent_fee", "percent": "10", "base": base});
-    let commitment = json!({"id": "deal", "mechanism": "commitment", "years": ["1200"], "percent": "5"});
+    let support = json!({"id": "support", "mechanism": "percent_fee", "percent": "10"});
+    let commitment = json!({"id": "deal", "mechanism": "commitment", "years": ["1200", "900"], "on_end": "term"});
     let plan = json!({"id": "main", "plan": "pro", "from": "2025-01-01"});
     for (contract, effect) in [
-        (json!({"clauses": [wallet, support("net")]}), "charges no percentage"),
-        (json!({"clauses": [wallet, commitment]}), "billed in full"),
         (json!({"clauses": [wallet], "subscriptions": [plan]}), "only the next cycle"),
+        (json!({"clauses": [commitment], "until": "2025-07"}), "2025-06 bills up to 900.00"),
     ] {
         let found = hints(contract);
         assert!(found.len() == 1 && found[0].contains(effect), "{effect}: {found:?}");
     }
-
-    let fees_first = ["usage", "fees", "prepayment", "rounding"];
-    assert_eq!(hints(json!({"clauses": [wallet, support("net")], "stages": fees_first})), [""; 0]);
-    assert_eq!(hints(json!({"clauses": [wallet, support("list")]})), [""; 0]);
-    assert_eq!(hints(json!({"clauses": [support("net"), commitment]})), [""; 0]);
+    assert_eq!(hints(json!({"clauses": [wallet, support, commitment]})), [""; 0]);
 }

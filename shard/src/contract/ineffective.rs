@@ -11,6 +11,7 @@ use super::terms::{Clause, Contract, Mechanism};
 use crate::base::problem::{DocumentPath, PathPart, Problem, Problems};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::Catalogue;
+use crate::pricing::order::{Stage, with_fixed_end};
 
 /// The charges that one scope of a clause is compared with. Each kind includes those before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +37,8 @@ pub(super) fn check(
         for (field, scope, kind) in scopes_of(clause) {
             let is_effective = kind > ChargeKind::Usage && scope.is_everything()
                 || matches_catalogue(scope, kind, catalogue, &work)
-                || kind == ChargeKind::EarlierClauses
+                || (kind == ChargeKind::EarlierClauses
+                    || clause.is_floor() && field == "scope" && kind == ChargeKind::Fees)
                     && matches_earlier_clause(clause, (document, contract), catalogue, &work);
             if !is_effective && !work.is_over() {
                 let (charges, help) = explanation(kind);
@@ -58,7 +60,10 @@ pub(super) fn check(
 /// A version often repeats expired clauses, so this is no error. A clause with a balance may still get refunds.
 fn warn_if_over(clause: &Clause, contract: &Contract, path: &DocumentPath, problems: &mut Problems) {
     let has_balance = matches!(clause.mechanism, Mechanism::Credit(_) | Mechanism::Prepayment(_));
-    if !has_balance && clause.until.is_some_and(|until| until <= contract.effective) {
+    if !has_balance
+        && contract.renewal_of(&clause.id).is_none()
+        && clause.until.is_some_and(|until| until <= contract.effective)
+    {
         let message = format!(
             "clause {} has no effect in this version, because it ends before {}",
             clause.id, contract.effective
@@ -111,13 +116,17 @@ fn matches_earlier_clause(
     catalogue: &Catalogue,
     work: &Work,
 ) -> bool {
-    let stages = contract.stages.as_ref().unwrap_or(&catalogue.stages);
+    let stages = with_fixed_end(contract.stages.as_ref().unwrap_or(&catalogue.stages));
     let position = |stage| stages.iter().position(|own| Some(own) == stage);
     let matching = document.clauses.iter().filter(|other| {
         charged_service(other).is_some_and(|service| clause.scope.can_match_charge(service, other.id(), work))
     });
     let mut matching = matching.filter_map(|other| contract.clauses.iter().find(|own| own.id.as_str() == other.id()));
-    matching.any(|other| position(other.stages().last()) < position(clause.stages().first()))
+    matching.any(|other| match other.mechanism {
+        Mechanism::Prepayment(_) => false,
+        _ if clause.is_floor() => other.stages() == [Stage::Fees] || other.is_floor() && other.id != clause.id,
+        _ => position(other.stages().last()) < position(clause.stages().first()),
+    })
 }
 
 fn explanation(kind: ChargeKind) -> (&'static str, &'static str) {
@@ -132,9 +141,8 @@ fn explanation(kind: ChargeKind) -> (&'static str, &'static str) {
             "select SKUs or fees of the catalogue, and no `operation` or `region` for a fee; to change the charge of \
              another clause, edit that clause",
         ),
-        ChargeKind::EarlierClauses => (
-            "charges of earlier stages",
-            "select SKUs or fees of the catalogue, or order `stages` so that the charge comes before this clause",
-        ),
+        ChargeKind::EarlierClauses => {
+            ("charges of earlier stages", "select SKUs or fees of the catalogue, or a charge of an earlier stage")
+        }
     }
 }

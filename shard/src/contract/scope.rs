@@ -165,6 +165,16 @@ impl Scope {
         lists.iter().any(|list| !list.is_empty()) || !self.attributes.is_empty()
     }
 
+    /// Whether it selects anything but whose usage it is.
+    pub fn names_product(&self) -> bool {
+        self.names_service() || self.names_attribute()
+    }
+
+    /// Whether it matches either all charges of a SKU or none.
+    pub(super) fn selects_whole_skus(&self) -> bool {
+        self.operation.is_empty() && self.region.is_empty() && self.attributes.is_empty() && !self.names_members()
+    }
+
     /// How narrow it is, the greater the narrower: names a sku; names how many of usage type, operation, region and
     /// attributes; names a service; names how many of account, group and payer.
     pub fn granularity(&self) -> Granularity {

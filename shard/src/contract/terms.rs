@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::agreement::Agreements;
 use super::balance::{BalanceKey, BalanceKind};
-use super::commitment::{Commitment, YEAR};
+use super::commitment::Commitment;
 use super::credit::{Credit, FixedDiscount};
 use super::currency::{Exchange, Invoicing};
 use super::document::CreditKey;
 use super::document_scope::Per;
 use super::fee::{CustomLine, Fee, Limit, PercentFee};
-use super::percent::Percent;
+use super::percent::{Percent, Trigger};
 use super::prepayment::Prepayment;
 use super::private_rate::PrivateRate;
 use super::scope::{Granularity, Scope, Subject};
@@ -27,7 +27,7 @@ use crate::account::tree::{Account, Hierarchy};
 use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, GroupName};
 use crate::base::money::Money;
-use crate::base::time::{CycleId, Period, Timestamp};
+use crate::base::time::{CycleId, Period, Timestamp, YEAR};
 use crate::pricing::active::Span;
 use crate::pricing::entitlements::cap::Entitlements;
 use crate::pricing::order::{Stage, bits_of};
@@ -172,6 +172,15 @@ impl Clause {
         self.effective <= cycle && self.until.is_none_or(|until| cycle < until)
     }
 
+    /// Whether it is a minimum or a commitment.
+    pub fn is_floor(&self) -> bool {
+        matches!(self.mechanism, Mechanism::Minimum(_) | Mechanism::UsageCommitment(_) | Mechanism::Commitment(_))
+    }
+
+    pub fn trigger(&self) -> Option<&Trigger> {
+        if let Mechanism::Percent(percent) = &self.mechanism { percent.trigger.as_ref() } else { None }
+    }
+
     /// Whether it holds at any time of a customer's cycle.
     pub fn is_active(&self, cycle: CycleId, calendar: &Calendar) -> bool {
         let period = calendar.period(cycle);
@@ -260,6 +269,13 @@ impl Contract {
             });
         }
         clauses
+    }
+
+    /// The commitment that replaces the one with this id.
+    pub fn renewal_of(&self, id: &ClauseId) -> Option<&Clause> {
+        self.clauses
+            .iter()
+            .find(|clause| matches!(&clause.mechanism, Mechanism::Commitment(new) if new.replaces.as_ref() == Some(id)))
     }
 
     /// How a payer's bill of a cycle is converted; `None` where it is in the catalogue's currency.
@@ -381,7 +397,9 @@ impl Contract {
                         let begins = begins.unwrap_or(commitment.starts);
                         let market = commitment.marketplace.as_ref().map(|_| BalanceKind::Marketplace);
                         let kinds = [BalanceKind::Retired, BalanceKind::Shortfall, BalanceKind::Committed];
-                        names.extend(kinds.into_iter().chain(market).map(|kind| key(kind).in_year(begins)));
+                        let carry = commitment.carries().then_some(BalanceKind::CarriedOver);
+                        names
+                            .extend(kinds.into_iter().chain(market).chain(carry).map(|kind| key(kind).in_year(begins)));
                     }
                 }
                 _ => {}

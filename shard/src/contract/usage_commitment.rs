@@ -6,7 +6,7 @@ use super::document_scope::TierModel;
 use super::steps::{Step, Steps};
 use super::year::Yearly;
 use crate::base::id::AccountId;
-use crate::base::money::{Money, Quantity, Rate};
+use crate::base::money::{Money, Rate};
 use crate::pricing::document_price::TierBound;
 
 /// An amount or a quantity that usage is expected to come to.
@@ -28,6 +28,8 @@ pub struct TrueUp {
     pub rate: Rate,
     /// Whose bill has it; default: the payer of the root account.
     pub payer: Option<AccountId>,
+    /// It gets the discounts of the missing usage.
+    pub is_discounted: bool,
 }
 
 /// Index of the step beyond what is committed.
@@ -46,15 +48,8 @@ impl UsageCommitment {
         self.steps.steps[OVERAGE].rate
     }
 
-    /// What a cycle that used so much is short of, not below zero.
-    pub fn missing(&self, used: i128) -> Quantity {
-        Quantity((self.steps.steps[OVERAGE].begin - used).max(0))
-    }
-}
-
-impl TrueUp {
-    /// `None` on overflow, which the limits at apply exclude.
-    pub fn charge(&self, missing: Quantity) -> Option<Money> {
-        Money::of(missing, self.rate)
+    /// The committed amount, or the units in the decimals of an amount.
+    pub fn committed(&self) -> Money {
+        Money(self.steps.steps[OVERAGE].begin)
     }
 }

@@ -3,10 +3,9 @@
 //! climbs, and what a step is worth, is up to `tiered_rate.rs` and `volume.rs`.
 
 use super::balance::{BalanceKey, BalanceKind};
-use super::commitment::YEAR;
 use super::document_scope::Per;
 use crate::base::id::{AccountId, ClauseId, PriceId};
-use crate::base::time::{CycleId, Period, Timestamp};
+use crate::base::time::{CycleId, Period, Timestamp, YEAR};
 
 /// Contract years of one clause: each is a balance that a hierarchy may have to keep.
 pub const YEARS_MAX: u32 = 20;

@@ -158,7 +158,10 @@ fn carried_over(
             without_history: true,
             ..source.input()
         };
-        let is_carried = |own: &Posting| matches!(own.balance.kind, BalanceKind::Allowance | BalanceKind::CarriedOver);
+        let is_carried = |Posting { balance, .. }: &Posting| {
+            balance.kind == BalanceKind::Allowance
+                || balance.kind == BalanceKind::CarriedOver && balance.period.is_none()
+        };
         postings(&fold(&own)?)
             .into_iter()
             .filter(is_carried)

@@ -3,8 +3,10 @@
 //! What a stage does lives in `billing/clauses/stage.rs`.
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use crate::base::problem::{DocumentPath, Problems};
+use crate::base::rules::Rules;
 
 /// A stage in the computation of a bill. Each stage adds bill lines, such as discounts or taxes, based on the lines
 /// from earlier stages.
@@ -31,15 +33,15 @@ pub enum Stage {
     CreditsBefore,
     /// Applies discounts that cover several services, including plan discounts and commitment discounts.
     CrossServicePercent,
-    /// Applies the contract's minimums and maximums.
+    /// Applies the contract's maximums. Its minimums follow after `fees`.
     Limits,
-    /// Pays charges from prepaid balances.
+    /// Pays charges, true-ups and shortfalls from prepaid balances.
     Prepayment,
     /// Adds the contract's percentage fees, fixed fees and custom lines.
     Fees,
-    /// Applies credits with `stage: after`. By default, these come after all discounts and fees.
+    /// Applies credits with `stage: after`, after all discounts, fees and minimums.
     CreditsAfter,
-    /// Charges the unspent part of an annual commitment, and purchases of prepayments.
+    /// Charges the unspent part of an annual commitment. Purchases of prepayments follow after `prepayment`.
     Shortfall,
     /// Adds taxes.
     Tax,
@@ -47,8 +49,8 @@ pub enum Stage {
     Rounding,
 }
 
-/// The default order: rate before quantity waiver before narrow percent before wide percent
-/// (docs/pricing/rules/stages.md).
+/// The order of a catalogue that states none. Bills from machine version 4 on use it with the [`FIXED_END`]. Stored
+/// sets of stages depend on its positions.
 pub const DEFAULT_ORDER: [Stage; 16] = [
     Stage::Usage,
     Stage::PrivateRates,
@@ -67,6 +69,50 @@ pub const DEFAULT_ORDER: [Stage; 16] = [
     Stage::Tax,
     Stage::Rounding,
 ];
+
+/// The last stages of every bill, as far as they are switched on (docs/pricing/rules/stages.md).
+pub const FIXED_END: [Stage; 7] =
+    [Stage::Limits, Stage::Fees, Stage::CreditsAfter, Stage::Shortfall, Stage::Prepayment, Stage::Tax, Stage::Rounding];
+
+/// A set of stages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StageSet(u32);
+
+impl StageSet {
+    pub fn of(is_member: impl Fn(Stage) -> bool) -> StageSet {
+        DEFAULT_ORDER.into_iter().filter(|stage| is_member(*stage)).collect()
+    }
+
+    pub fn contains(self, stage: Stage) -> bool {
+        self.0 & 1 << stage as u32 != 0
+    }
+}
+
+impl FromIterator<Stage> for StageSet {
+    fn from_iter<I: IntoIterator<Item = Stage>>(stages: I) -> StageSet {
+        StageSet(stages.into_iter().fold(0, |bits, stage| bits | 1 << stage as u32))
+    }
+}
+
+pub type Order = SmallVec<[Stage; 16]>;
+
+/// The same stages, with those of the [`FIXED_END`] in their place.
+pub fn with_fixed_end(stated: &[Stage]) -> Order {
+    let (fixed, is_on) = (StageSet::from_iter(FIXED_END), StageSet::from_iter(stated.iter().copied()));
+    let free = stated.iter().copied().filter(|stage| !fixed.contains(*stage));
+    free.chain(FIXED_END.into_iter().filter(|stage| is_on.contains(*stage))).collect()
+}
+
+/// The order in which a bill applies the `stated` stages.
+pub fn order_under(rules: Rules, stated: &[Stage]) -> Order {
+    if rules.settles_floors_together { with_fixed_end(stated) } else { Order::from_slice(stated) }
+}
+
+/// The list that must replace a stated order, if that has the [`FIXED_END`] out of place.
+pub fn replacement(stated: &[Stage]) -> Option<String> {
+    let order = Some(with_fixed_end(stated)).filter(|order| order[..] != *stated)?;
+    Some(format!("[{}]", Vec::from_iter(order.iter().map(|stage| stage.name())).join(", ")))
+}
 
 impl Stage {
     /// The name in documents and on bills.

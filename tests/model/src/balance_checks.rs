@@ -123,6 +123,10 @@ impl DifferentialTest {
 
             // Until the corrections that follow are made, a later month may have given back more than this one drew.
             let is_pending = cycles.late.values().any(|late| late.due);
+            // Late usage may also have taken what a later shortfall had drawn.
+            let of_shortfalls =
+                |memo: &BalanceKey| *memo.of == format!("*/prepaid/shortfalls/{}", key.of) && is_pending;
+            let most = most + money(all.iter().filter(|(memo, _)| of_shortfalls(memo)).map(|(_, paid)| paid.0).sum());
             let is_there = (now >= least || is_pending) && now <= most;
             assert!(is_there, "{} of {} is drawn of {key} by {root} for {name}", text(&now), text(&most));
         }

@@ -120,7 +120,7 @@ impl ComparedBills {
         }
         // The value of prepayments is checked in the journal, and rounding by the sums of whole years.
         let mut posted = postings(bills);
-        posted.retain(|own| !own.balance.is_valuation() && !own.balance.is_rounding());
+        posted.retain(|own| !own.balance.is_valuation() && !own.balance.is_rounding() && !own.balance.is_explanation());
         shown.postings = posted.iter().map(|own| (own.balance.to_string(), exact(&own.amount.to_string()))).collect();
         shown.sorted()
     }

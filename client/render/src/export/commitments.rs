@@ -1,8 +1,7 @@
 //! The contract commitments of FOCUS 1.4: the running year of each clause `commitment`, and each prepayment.
 
 use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::time::{CycleId, CycleOrDay, Timestamp};
-use reckoner_shard::contract::commitment::YEAR;
+use reckoner_shard::base::time::{CycleId, CycleOrDay, Timestamp, YEAR};
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 
 use super::table::ColumnType::{Decimal, Price, Text, Time};

@@ -9,7 +9,7 @@ use super::any_document::Document;
 use super::node::{Kind, Node};
 
 /// The keys of list entries that a later version keeps, with their list.
-const ENTRY_KEYS: [(&str, &str); 8] = [
+const ENTRY_KEYS: [(&str, &str); 13] = [
     ("meters", "level/carry"),
     ("prices", "prorate_limits"),
     ("prices", "changes"),
@@ -18,6 +18,11 @@ const ENTRY_KEYS: [(&str, &str); 8] = [
     ("clauses", "effective"),
     ("clauses", "starts"),
     ("clauses", "prorate"),
+    ("clauses", "per"),
+    ("clauses", "only_if_used"),
+    ("clauses", "counts_fees"),
+    ("clauses", "discount_true_up"),
+    ("clauses", "on_end"),
 ];
 
 /// Paths such as `kind`, `cycles/close` and `meters/disk/level/carry`. A document without any is complete.

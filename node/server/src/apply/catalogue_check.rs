@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_files::zones::calendar_in;
+use reckoner_sdk::source::omitted::catalogue::shared_clauses;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::{PathPart, Problem};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::Feature;
 use reckoner_shard::contract::shared;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::catalogue_versions::{CatalogueVersions, NewVersion};
 use super::checking::{PROBLEMS_MAX, on_worker, unknown};
+use super::upgrade;
 use crate::base::error::ApiError;
 use crate::routing::context::Context;
 use crate::routing::roster::{self, RosterQuery};
@@ -27,6 +30,11 @@ pub(super) async fn check(
     let (name, effective, now) = (document.name.as_str(), document.effective, context.clock.now());
     let base = versions.at(name, effective).await?;
     let previous = versions.at(name, effective.previous()).await?;
+    let has_floor_terms = document.shared.iter().flat_map(shared_clauses).any(|clause| clause.has_floor_terms());
+    if has_floor_terms && !upgrade::is_supported(context, Feature::FloorTerms).await {
+        let why = "a new minimum in a shared contract needs every node to run this release".to_owned();
+        return Ok((None, vec![unknown("shared", why, "finish the upgrade and try again")]));
+    }
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {
         let catalogue = Catalogue::compile(&copy)?;

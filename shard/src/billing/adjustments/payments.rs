@@ -242,8 +242,8 @@ impl Terms<'_> {
     }
 
     fn may_come_back(&self, draft: &Draft<'_>, item: usize) -> bool {
-        let used = &self.used[draft.items[item]];
-        used.reason == ChargeReason::Fee || used.yearly_price(self.catalogue).is_some()
+        let used = draft.items.get(item).map(|series| &self.used[*series]);
+        used.is_some_and(|used| used.reason == ChargeReason::Fee || used.yearly_price(self.catalogue).is_some())
     }
 }
 

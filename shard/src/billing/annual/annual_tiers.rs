@@ -19,6 +19,7 @@ use crate::billing::rating::attribute::{Parts, prorata};
 use crate::billing::rating::rating_input::IdleSeries;
 use crate::billing::rating::usage_stage::{ChargeReason, Draw, Members, UsageStage, sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::floor::Floor;
 use crate::contract::year::{PoolYear, pool_balance};
 use crate::pricing::catalogue::{Price, PriceIndex};
 use crate::pricing::document_pool::PoolPeriod;
@@ -213,7 +214,7 @@ impl<'a> UsageStage<'a> {
         let (price, ladders, settles) = (year.price, self.context.ladders, year.year.settles);
         let minimum = year.balance(BalanceKind::PoolMinimum);
         let least = if settles { price.minimum.0 } else { ladders.before(&minimum) };
-        let short = held_of_year.map_or(0, |held| (least - held).max(0));
+        let short = held_of_year.map_or(0, |held| Floor::new(Money(least), Money(held)).true_up().0);
         let charged = year.year.cycles().map(|cycle| (cycle.start(), ladders.before(&year.shortfall(cycle))));
         let charged: BTreeMap<Timestamp, i128> = charged.collect();
         let missing = short - charged.values().sum::<i128>();

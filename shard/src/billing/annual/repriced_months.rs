@@ -63,11 +63,11 @@ impl<'a> Terms<'a> {
     }
 
     /// Charges the amount by which this cycle's rebates take earlier months below a minimum, even if that has ended.
-    pub(in crate::billing) fn restore_minimum(
-        &self,
-        clause: &Clause,
-        drafts: &mut Vec<Draft<'a>>,
-    ) -> Result<(), FoldError> {
+    pub(in crate::billing) fn restore_minimums(&self, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
+        self.contract.clauses.iter().try_for_each(|clause| self.restore_minimum(clause, drafts))
+    }
+
+    fn restore_minimum(&self, clause: &'a Clause, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
         let Mechanism::Minimum(limit) = &clause.mechanism else { return Ok(()) };
         let mut rebates = BTreeMap::<(&AccountId, BalanceKey), i128>::new();
         for rebate in drafts
@@ -87,7 +87,8 @@ impl<'a> Terms<'a> {
             if let Some(period) = balance.period.filter(|_| amount > Money::ZERO) {
                 let text = Some(format!("{}, {}", clause.text, period.from.cycle()).into());
                 let line = derived(clause, DerivedLine { base: Money(rebate), amount, text, ..DerivedLine::default() });
-                draft.charge(payer, &limit.service, &clause.id, line)?;
+                let item = draft.charge(payer, &limit.service, &clause.id, line)?;
+                draft.true_up(item, clause);
             }
             if limit.carries_over {
                 let carried = BalanceKey::new(BalanceKind::CarriedOver, clause.id.as_str()).of_payer(Some(payer));

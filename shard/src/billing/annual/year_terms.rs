@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::money::Money;
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, YEAR};
 use crate::billing::invoicing::cycle::{Cycles, Inputs, Posting, post};
 use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::commitment::YEAR;
 use crate::pricing::catalogue::Catalogue;
 
 /// One price list of earlier cycles, and what their bills brought to ladders of the year.

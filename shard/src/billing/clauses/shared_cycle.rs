@@ -64,7 +64,7 @@ impl<'a> Terms<'a> {
     }
 
     /// A clause's minimum or maximum in this cycle. The last clause of a succession to apply settles it for all.
-    pub(super) fn limit_of(&self, clause: &Clause) -> Option<Money> {
+    pub(in crate::billing) fn limit_of(&self, clause: &Clause) -> Option<Money> {
         let (terms, calendar) = (self.succession(clause), &self.hierarchy.calendar);
         let Some(last) = terms.iter().max_by_key(|term| term.position) else {
             return limit(clause).and_then(|(amount, prorating)| prorating.of(amount, self.cycle, calendar));

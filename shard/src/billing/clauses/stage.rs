@@ -12,6 +12,7 @@ use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
 use crate::contract::document_scope::PercentBase;
+use crate::contract::floor::narrowest_first;
 use crate::contract::percent::Percent;
 use crate::contract::private_rate::PrivateRate;
 use crate::contract::terms::{Clause, Mechanism};
@@ -43,55 +44,54 @@ struct SlicePart {
 
 impl<'a> Terms<'a> {
     /// Applies one stage's clauses, in their order, to all bills of the hierarchy.
-    pub fn apply(&self, stage: Stage, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
-        self.apply_with(stage, drafts, &mut ChargeNames::default())
-    }
-
-    /// The same, for one of many bills.
     pub(in crate::billing) fn apply_with(
         &self,
         stage: Stage,
         drafts: &mut Vec<Draft<'a>>,
         names: &mut ChargeNames,
     ) -> Result<(), FoldError> {
-        for clause in self.contract.clauses_of(stage, self.cycle) {
-            self.refill_funders(Some(clause), drafts)?;
-            self.evaluate_triggers(clause, drafts)?;
-            match &clause.mechanism {
-                Mechanism::PrivateRate(rate) => {
-                    for draft in drafts.iter_mut() {
-                        self.private_rate(clause, rate, draft)?;
-                    }
-                }
-                Mechanism::TieredRate(rate) => self.tiered_rate(clause, rate, drafts)?,
-                Mechanism::UsageCommitment(own) => self.usage_commitment(clause, own, drafts)?,
-                Mechanism::Percent(percent) => self.percent(clause, percent, drafts)?,
-                Mechanism::Waiver(waiver) => self.waiver(clause, waiver, drafts)?,
-                Mechanism::Volume(volume) => self.volume(clause, volume, drafts)?,
-                Mechanism::FixedDiscount(fixed) => self.fixed_discount(clause, fixed, drafts)?,
-                Mechanism::Credit(credit) => self.credit(clause, credit, drafts)?,
-                Mechanism::Commitment(commitment) if stage == Stage::Shortfall => {
-                    self.shortfall(clause, commitment, drafts)?;
-                }
-                Mechanism::Commitment(commitment) => self.commitment(clause, commitment, drafts)?,
-                Mechanism::Prepayment(prepayment) if stage == Stage::Shortfall => {
-                    self.bought(clause, prepayment, drafts)?;
-                }
-                Mechanism::Prepayment(prepayment) => self.prepayment(clause, prepayment, drafts)?,
-                Mechanism::PercentFee(fee) => self.percent_fee(clause, fee, drafts)?,
-                Mechanism::Fee(fee) => self.fee(clause, fee, drafts)?,
-                Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts)?,
-                Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts)?,
-                Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts)?,
-                Mechanism::Tax(tax) => self.tax((clause, tax), drafts, names)?,
-                // What a bill's total comes to elsewhere is up to the last stage.
-                Mechanism::Currency(_) => {}
-            }
+        let mut clauses = self.contract.clauses_of(stage, self.cycle);
+        if stage == Stage::UsageCommitment && self.input.rules.settles_floors_together {
+            narrowest_first(&mut clauses);
         }
-        match stage {
-            Stage::PrivateRates => self.limit_surcharges(drafts),
-            Stage::Limits => self.contract.clauses.iter().try_for_each(|clause| self.restore_minimum(clause, drafts)),
-            _ => Ok(()),
+        clauses.into_iter().try_for_each(|clause| self.apply_clause(stage, clause, drafts, names))?;
+        if stage == Stage::PrivateRates { self.limit_surcharges(drafts) } else { Ok(()) }
+    }
+
+    pub(in crate::billing) fn apply_clause(
+        &self,
+        stage: Stage,
+        clause: &'a Clause,
+        drafts: &mut Vec<Draft<'a>>,
+        names: &mut ChargeNames,
+    ) -> Result<(), FoldError> {
+        self.refill_funders(Some(clause), drafts)?;
+        self.evaluate_triggers(clause, drafts)?;
+        match &clause.mechanism {
+            Mechanism::PrivateRate(rate) => {
+                drafts.iter_mut().try_for_each(|draft| self.private_rate(clause, rate, draft))
+            }
+            Mechanism::TieredRate(rate) => self.tiered_rate(clause, rate, drafts),
+            Mechanism::UsageCommitment(commitment) => self.usage_commitment(clause, commitment, drafts),
+            Mechanism::Percent(percent) => self.percent(clause, percent, drafts),
+            Mechanism::Waiver(waiver) => self.waiver(clause, waiver, drafts),
+            Mechanism::Volume(volume) => self.volume(clause, volume, drafts),
+            Mechanism::FixedDiscount(fixed) => self.fixed_discount(clause, fixed, drafts),
+            Mechanism::Credit(credit) => self.credit(clause, credit, drafts),
+            Mechanism::Commitment(commitment) if stage == Stage::Shortfall => {
+                self.shortfall(clause, commitment, drafts)
+            }
+            Mechanism::Commitment(commitment) => self.commitment(clause, commitment, drafts),
+            Mechanism::Prepayment(prepayment) if stage == Stage::Shortfall => self.bought(clause, prepayment, drafts),
+            Mechanism::Prepayment(prepayment) => self.prepayment(clause, prepayment, drafts),
+            Mechanism::PercentFee(fee) => self.percent_fee(clause, fee, drafts),
+            Mechanism::Fee(fee) => self.fee(clause, fee, drafts),
+            Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts),
+            Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts),
+            Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts),
+            Mechanism::Tax(tax) => self.tax((clause, tax), drafts, names),
+            // The last stage converts a bill's total.
+            Mechanism::Currency(_) => Ok(()),
         }
     }
 
@@ -138,7 +138,7 @@ impl<'a> Terms<'a> {
             if percent.trigger.is_some() && draft.triggers.get(&clause.id) != Some(&true) {
                 continue;
             }
-            let items = self.usage_items(clause, draft);
+            let items = self.discounted_items(clause, draft);
             let mut bases = self.bases(clause, percent.base, items, draft)?;
             if clause.plan_fees.as_ref().is_some_and(|fees| !fees.is_empty()) {
                 let fees = (0..draft.items.len()).map(|item| Some((item, self.discounted_fees(clause, draft, item)?)));

@@ -20,6 +20,7 @@ use crate::contract::credit::{Credit, Eligible, FixedDiscount};
 use crate::contract::document_clause::Measure;
 use crate::contract::document_scope::Per;
 use crate::contract::prepayment::Prepayment;
+use crate::contract::scope::Subject;
 use crate::contract::succession::Term;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::contract::volume::{BandDiscount, Volume};
@@ -39,7 +40,7 @@ impl<'a> Terms<'a> {
             let quantities: Vec<(usize, i128)> = self.quantities(clause, &group, drafts).collect();
             let quantity = quantities.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(Quantity(*own)));
             let quantity = quantity.ok_or_else(overflow)?;
-            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let indexes = self.owing(drafts, &group, |draft| self.discounted_items(clause, draft));
             let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
             let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
             let progress = self.progress(clause, volume.yearly.as_ref(), volume.per, &group, drafts);
@@ -116,6 +117,12 @@ impl<'a> Terms<'a> {
                 other_days
                     .add(is_before, if is_spend { spend[item].0.max(0) } else { self.quantities[draft.items[item]] });
             }
+            let is_of_other_day = |subject: &Subject<'_>| clause.is_about(subject) && !clause.holds(subject);
+            for (item, subject) in self.missing_subjects(draft).filter(|(_, subject)| is_of_other_day(subject)) {
+                let amount =
+                    if volume.measure == Measure::Spend { spend[item].0 } else { draft.true_ups[&item].units.0 };
+                other_days.add(subject.at < clause.days[0].from, amount);
+            }
         }
         other_days
     }
@@ -129,7 +136,10 @@ impl<'a> Terms<'a> {
     ) -> impl Iterator<Item = (usize, i128)> {
         group.iter().flat_map(move |index| {
             let draft = &drafts[*index];
-            self.usage_items(clause, draft).into_iter().map(move |item| (*index, self.quantities[draft.items[item]]))
+            let units = move |item| {
+                draft.items.get(item).map_or_else(|| draft.true_ups[&item].units.0, |series| self.quantities[*series])
+            };
+            self.discounted_items(clause, draft).into_iter().map(move |item| (*index, units(item)))
         })
     }
 
@@ -148,7 +158,7 @@ impl<'a> Terms<'a> {
             let payer = group.first().map(|index| drafts[*index].payer).filter(|_| fixed.per == Per::Payer);
             let balance = BalanceKey::new(BalanceKind::Discount, clause.id.as_str()).of_payer(payer);
             let before = if fixed.lasting { self.used_of(&balance) } else { Money::ZERO };
-            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let indexes = self.owing(drafts, &group, |draft| self.discounted_items(clause, draft));
             let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let total = checked_sum(nets).ok_or_else(overflow)?;
             let whole = self.topped_up(&balance, fixed.amount);
@@ -176,7 +186,7 @@ impl<'a> Terms<'a> {
     fn shared_discount(&self, terms: &[Term<'_>], group: &[usize], drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
         let (first, last) = (terms[0], terms[terms.len() - 1]);
         let (period, overflow) = (Period { until: last.time.until, ..first.time }, || overflow(first.clause));
-        let owing = |term: &Term<'_>| self.owing(drafts, group, |draft| self.usage_items(term.clause, draft));
+        let owing = |term: &Term<'_>| self.owing(drafts, group, |draft| self.discounted_items(term.clause, draft));
         let by_term = Vec::from_iter(terms.iter().map(owing));
         let net = |(draft, item): &ItemIndex| drafts[*draft].net[*item];
 
@@ -324,18 +334,24 @@ impl<'a> Terms<'a> {
         let refunded = self.refunded_of_purchase(&purchase, &balance, whole, refill);
         let bought = refunded.and_then(|refunded| whole.checked_sub(refunded)).ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
-        let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
+        let available =
+            bought.checked_add(self.lent_to_shortfalls(clause, &balance, Money(whole.0 - prepayment.amount.0)));
+        let available = available.ok_or_else(overflow)?;
 
-        // The oldest money pays first. A top-up skips the amounts that were invoiced before it.
+        // A correction takes back nothing that the cycle's earlier bills drew, except for a shortfall.
+        let of_shortfalls = BalanceKey::prepaid_shortfalls(&clause.id);
+        let unused = Money(available.0 - self.used_of(&balance).0 - self.used_later(&balance).0.max(0));
+        let left = self.left_of(&balance, available, drafts).ok_or_else(overflow)?;
+        let left = unused.max(Money(left.0 - self.drawn.get(&of_shortfalls).map_or(0, |drawn| drawn.0)));
+
         let group: Vec<usize> = (0..drafts.len()).collect();
-        let indexes = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
-        let (mut drawn, mut rest, mut invoiced) = (Money::ZERO, left.max(Money::ZERO), None);
-        for next in self.contract.invoiced.of(clause.id.as_str(), self.cycle).iter().map(Some).chain([None]) {
-            let newer = next.map_or(Money::ZERO, |next| self.round_down(next.topped_up_since).min(rest));
-            let ceilings = self.ceilings(clause, (&indexes, drafts), invoiced);
-            drawn.0 +=
-                self.draw_prepayment((clause, prepayment), Money(rest.0 - newer.0), (&indexes, &ceilings), drafts)?.0;
-            (rest, invoiced) = (newer, next.map(|next| &next.invoiced));
+        let indexes = self.owing(drafts, &group, |draft| self.prepaid_items(clause, draft, false));
+        let mut drawn = self.draw_oldest_first((clause, prepayment), left, &indexes, drafts)?;
+        let shortfalls = self.owing(drafts, &group, |draft| self.prepaid_items(clause, draft, true));
+        if let Some((first, _)) = shortfalls.first() {
+            let paid = self.draw_oldest_first((clause, prepayment), Money(unused.0 - drawn.0), &shortfalls, drafts)?;
+            drafts[*first].draw(&of_shortfalls, self.used_of(&of_shortfalls), paid).ok_or_else(overflow)?;
+            drawn.0 += paid.0;
         }
 
         let postings = self.refunded_use_postings(&purchase, &balance, drawn, refill).ok_or_else(overflow)?;
@@ -343,7 +359,27 @@ impl<'a> Terms<'a> {
             let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
             drafts[index].draw(&key, self.used_of(&key), amount).ok_or_else(overflow)?;
         }
-        self.charge_missing(clause, (&balance, bought), buyer, drafts)
+        self.charge_missing(clause, (&balance, available), buyer, drafts)
+    }
+
+    /// The oldest money pays first, and a top-up skips the amounts that were invoiced before it. Returns the amount
+    /// drawn of `left`.
+    fn draw_oldest_first(
+        &self,
+        (clause, prepayment): (&Clause, &Prepayment),
+        left: Money,
+        indexes: &[ItemIndex],
+        drafts: &mut [Draft<'_>],
+    ) -> Result<Money, FoldError> {
+        let (mut drawn, mut rest, mut invoiced) = (Money::ZERO, self.round_down(left).max(Money::ZERO), None);
+        for next in self.contract.invoiced.of(clause.id.as_str(), self.cycle).iter().map(Some).chain([None]) {
+            let newer = next.map_or(Money::ZERO, |next| self.round_down(next.topped_up_since).min(rest));
+            let ceilings = self.ceilings(clause, (indexes, drafts), invoiced);
+            drawn.0 +=
+                self.draw_prepayment((clause, prepayment), Money(rest.0 - newer.0), (indexes, &ceilings), drafts)?.0;
+            (rest, invoiced) = (newer, next.map(|next| &next.invoiced));
+        }
+        Ok(drawn)
     }
 
     /// Settles some items of all bills together, in proportion to their charges. Returns the amount drawn of `left`.
@@ -391,14 +427,12 @@ impl<'a> Terms<'a> {
         commitment: &Commitment,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
-        if commitment.year_of(self.cycle).is_none() {
-            return Ok(());
-        }
+        let Some(year) = commitment.year_of(self.cycle) else { return Ok(()) };
         for index in 0..drafts.len() {
             let draft = &drafts[index];
             let is_market = |item: &usize| self.is_market(commitment, draft, *item);
-            let items = self.usage_items(clause, draft).into_iter().filter(|item| !is_market(item)).collect();
-            self.share_off(clause, (commitment.share, commitment.base), items, index, drafts)?;
+            let items = self.discounted_items(clause, draft).into_iter().filter(|item| !is_market(item)).collect();
+            self.share_off(clause, (year.share, commitment.base), items, index, drafts)?;
         }
         Ok(())
     }

@@ -12,15 +12,16 @@ use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::BalanceKind;
 use crate::contract::document_clause::Measure;
 use crate::contract::document_scope::Per;
+use crate::contract::floor::Floor;
 use crate::contract::steps::Run;
 use crate::contract::terms::Clause;
-use crate::contract::usage_commitment::{OVERAGE, UsageCommitment};
+use crate::contract::usage_commitment::{OVERAGE, TrueUp, UsageCommitment};
 use crate::pricing::order::Stage;
 
 impl<'a> Terms<'a> {
     pub(super) fn usage_commitment(
         &self,
-        clause: &Clause,
+        clause: &'a Clause,
         own: &UsageCommitment,
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
@@ -41,26 +42,43 @@ impl<'a> Terms<'a> {
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
         self.year_to_date(clause, Per::Customer, &group, unseen, drafts)?;
 
-        // What is missing is due once the cycle is over.
-        let Some(true_up) = own.true_up.as_ref().filter(|_| !self.interim) else { return Ok(()) };
-        let missing = own.missing(used);
-        let amount = true_up.charge(missing).and_then(|amount| self.round(amount)).ok_or_else(overflow)?;
-        if !amount.is_zero() {
-            let line = match own.measure {
-                Measure::Spend => DerivedLine { base: Money(used), ..DerivedLine::default() },
-                Measure::Quantity => {
-                    DerivedLine { quantity: Some(missing), rate: Some(true_up.rate), ..DerivedLine::default() }
-                }
-            };
-            let payer = self.payer_of(true_up.payer.as_ref());
-            let position = Draft::index_of(payer, drafts);
-            drafts[position].charge(
-                payer,
-                clause.id.as_str(),
-                &clause.id,
-                derived(clause, DerivedLine { amount, ..line }),
-            )?;
+        match own.true_up.as_ref().filter(|_| !self.interim) {
+            Some(true_up) => self.charge_unused(clause, (own, true_up), used, drafts),
+            None => Ok(()),
         }
+    }
+
+    /// Charges the part of a commitment that neither the `used` amount or units nor other true-ups have met.
+    fn charge_unused(
+        &self,
+        clause: &'a Clause,
+        (commitment, terms): (&UsageCommitment, &TrueUp),
+        mut used: i128,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let is_of_spend = commitment.measure == Measure::Spend;
+        for draft in drafts.iter_mut() {
+            for item in self.count_true_ups(clause, draft) {
+                used = used.saturating_add(if is_of_spend { draft.net[item].0 } else { draft.true_ups[&item].units.0 });
+            }
+        }
+        let missing = Quantity(Floor::new(commitment.committed(), Money(used)).true_up().0);
+        let amount = Money::of(missing, terms.rate).and_then(|amount| self.round(amount));
+        let amount = amount.ok_or_else(|| overflow(clause))?;
+        if amount.is_zero() {
+            return Ok(());
+        }
+
+        let line = match is_of_spend {
+            true => DerivedLine { base: Money(used), amount, ..DerivedLine::default() },
+            false => DerivedLine { quantity: Some(missing), rate: Some(terms.rate), amount, ..DerivedLine::default() },
+        };
+        let payer = self.payer_of(terms.payer.as_ref());
+        let position = Draft::index_of(payer, drafts);
+        let item = drafts[position].charge(payer, clause.id.as_str(), &clause.id, derived(clause, line))?;
+        let true_up = drafts[position].true_up(item, clause);
+        true_up.units = if is_of_spend { Quantity::ZERO } else { missing };
+        true_up.usage = terms.is_discounted.then(|| self.missing_usage(clause, payer)).flatten();
         Ok(())
     }
 

@@ -7,21 +7,17 @@ use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
 use crate::contract::document_scope::Per;
 use crate::contract::percent::Trigger;
-use crate::contract::terms::{Clause, Mechanism};
+use crate::contract::terms::Clause;
 use crate::pricing::order::Stage;
 
 /// These stages pay charges and lower no price.
 const PAYMENTS: [Stage; 3] = [Stage::CreditsBefore, Stage::Prepayment, Stage::CreditsAfter];
 
-fn trigger_of(clause: &Clause) -> Option<&Trigger> {
-    if let Mechanism::Percent(percent) = &clause.mechanism { percent.trigger.as_ref() } else { None }
-}
-
 impl<'a> Terms<'a> {
     /// Evaluates the triggers that must be known before a clause applies: its own, and those of its exclusive group and
     /// its succession. Otherwise one of these clauses would lower the spend that another counts.
     pub(super) fn evaluate_triggers(&self, clause: &'a Clause, drafts: &mut [Draft<'a>]) -> Result<(), FoldError> {
-        if clause.exclusive_group.is_none() && trigger_of(clause).is_none() {
+        if clause.exclusive_group.is_none() && clause.trigger().is_none() {
             return Ok(());
         }
         let mut clauses = vec![clause];
@@ -33,7 +29,7 @@ impl<'a> Terms<'a> {
         }
 
         let mut changed_groups = BTreeSet::new();
-        for (clause, trigger) in clauses.into_iter().filter_map(|clause| Some((clause, trigger_of(clause)?))) {
+        for (clause, trigger) in clauses.into_iter().filter_map(|clause| Some((clause, clause.trigger()?))) {
             if drafts.iter().any(|draft| draft.triggers.contains_key(&clause.id)) {
                 continue;
             }
@@ -80,6 +76,10 @@ impl<'a> Terms<'a> {
                 spend = spend.checked_add(self.sum(draft, item, |stage| !skipped.contains(&stage))?)?;
                 quantity = quantity.checked_add(Quantity(self.quantities[*index]))?;
             }
+        }
+        for (item, _) in self.missing_subjects(draft).filter(|(_, subject)| trigger.scope.matches(subject)) {
+            spend = spend.checked_add(self.sum(draft, item, |stage| !skipped.contains(&stage))?)?;
+            quantity = quantity.checked_add(draft.true_ups[&item].units)?;
         }
         Some((spend, quantity))
     }

@@ -282,8 +282,8 @@ impl Cycles {
     }
 
     /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
-    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, or it
-    /// used what was carried over.
+    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, it used
+    /// what was carried over, or it settled a commitment with a carry or a prepayment.
     pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
         // All ways in which one fee was paid are one matter, and so is all that a price's year counts.
         let matter = |key: &BalanceKey| match (key.ahead(), key.pool_year()) {
@@ -300,16 +300,19 @@ impl Cycles {
                 .then(|| key.clone()),
         };
         let changed: BTreeSet<BalanceKey> = postings.iter().filter_map(|own| matter(&own.balance)).collect();
+        let changes_commitments = postings.iter().any(|posting| {
+            use BalanceKind::{CarriedOver, Marketplace, Prepayment, Retired, Shortfall};
+            matches!(posting.balance.kind, Retired | Marketplace | Shortfall | CarriedOver | Prepayment)
+        });
 
         let depends = |cut: &&CutCycle| {
             let off_cycle = self.off_cycle_of(cut.cycle).flat_map(|own_run| &own_run.postings);
-            cut.postings
-                .iter()
-                .chain(off_cycle)
-                .filter_map(|own| matter(&own.balance))
-                .any(|key| changed.contains(&key))
+            let mut keys = cut.postings.iter().chain(off_cycle).map(|posting| &posting.balance);
+            keys.any(|key| {
+                changes_commitments && key.is_follower() || matter(key).is_some_and(|key| changed.contains(&key))
+            })
         };
-        let later = self.cut.iter().filter(|cut| cut.cycle > corrected && !changed.is_empty());
+        let later = self.cut.iter().filter(|cut| cut.cycle > corrected && (changes_commitments || !changed.is_empty()));
         later.filter(depends).map(|cut| cut.cycle).collect()
     }
 

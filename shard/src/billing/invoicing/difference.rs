@@ -249,7 +249,7 @@ pub(super) fn differences(
 pub(crate) fn is_issued(body: &BillBody) -> bool {
     body.difference.is_none()
         || !body.lines.is_empty()
-        || body.balances.iter().any(|posting| !posting.key.is_rounding())
+        || body.balances.iter().any(|posting| !posting.key.is_rounding() && !posting.key.is_explanation())
 }
 
 /// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.
@@ -288,7 +288,7 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
         },
         contract: contract.map(ContractVersion::of),
         machine: input.rules.machine,
-        stages: contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages).clone(),
+        stages: input.stages(contract).into_vec(),
         difference: None,
         refund: None,
         balances: Vec::new(),

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use super::cycle::{CarryForward, Cycles, IssuedBill, LadderPostings, OffCycleBills, Posting, post};
 use super::kind::Cause;
 use crate::base::hash::Hash;
-use crate::base::time::{CycleId, Timestamp};
-use crate::contract::commitment::YEAR;
+use crate::base::time::{CycleId, Timestamp, YEAR};
 
 /// Closed cycles that always stay in memory: nearly all late usage and refunds are of these.
 pub const RECENT_CYCLES: usize = 2;

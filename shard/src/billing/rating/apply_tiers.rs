@@ -16,6 +16,7 @@ use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::wide::{Rounding, power_of_ten};
 use crate::billing::body::bill::{PoolSlice, PricePart, Source, Tier};
 use crate::billing::input::FoldError;
+use crate::contract::floor::Floor;
 use crate::pricing::catalogue::{Price, PriceIndex, ReachedBy};
 use crate::pricing::document::RoundingAt;
 use crate::pricing::document_pool::Attribution;
@@ -238,8 +239,8 @@ impl<'a> UsageStage<'a> {
         (brought, weights): (&[i128], &[i128]),
     ) {
         let is_used = brought.iter().any(|amount| *amount != 0);
-        if charge < least && (is_used || self.is_subscribed(members)) {
-            let missing = least.0 - charge.0;
+        let missing = Floor::new(least, charge).true_up().0;
+        if missing > 0 && (is_used || self.is_subscribed(members)) {
             let weights = if weights.iter().any(|weight| *weight != 0) { weights } else { brought };
             let part = PricePart::Minimum { least };
             if is_used {

@@ -10,6 +10,7 @@ use super::usage_stage::{Ladders, Members, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity};
 use crate::billing::input::FoldError;
 use crate::billing::portion::{Portion, final_size, running_size};
+use crate::contract::floor::Floor;
 use crate::pricing::catalogue::Price;
 use crate::pricing::document::RoundingAt;
 use crate::pricing::document_fee::Prorate;
@@ -158,7 +159,7 @@ impl<'a> UsageStage<'a> {
             parts.iter().map(|(part, _)| part.time.length().into()).collect(),
         ];
         let weights = weights.iter().find(|weights| weights.iter().any(|weight| *weight != 0));
-        let shares = prorata((least.0 - charged).max(0), weights.expect("a part has a length"));
+        let shares = prorata(Floor::new(least, Money(charged)).true_up().0, weights.expect("a part has a length"));
 
         let first = self.charges.len();
         for ((PoolPart { members, .. }, shared), share) in parts.iter().zip(shares) {

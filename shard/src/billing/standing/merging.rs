@@ -23,7 +23,7 @@ use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::catalogue::{MeterIndex, SkuIndex};
 use crate::pricing::document::{Aggregation, RoundingAt, TaxRounding};
 use crate::pricing::document_pool::{Attribution, PoolPeriod};
-use crate::pricing::order::{DEFAULT_ORDER, Stage};
+use crate::pricing::order::{DEFAULT_ORDER, Stage, order_under};
 use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::pricing::rounding::RoundingRule;
 use crate::pricing::selector::Pattern;
@@ -81,7 +81,7 @@ pub(crate) fn merge_accounts<'a>(
 
 /// Whether it makes no difference which accounts a credit pays before it runs out.
 pub(crate) fn is_order_irrelevant(input: &FoldInput<'_>, credit: &Clause) -> bool {
-    let stages = input.contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&input.catalogue.stages);
+    let stages = input.stages(input.contract);
     let later = stages.iter().skip_while(|stage| !credit.stages().contains(stage));
     let is_later =
         |clause: &&Clause| clause.id != credit.id && later.clone().any(|stage| clause.stages().contains(stage));
@@ -92,7 +92,7 @@ pub(crate) fn is_order_irrelevant(input: &FoldInput<'_>, credit: &Clause) -> boo
             Mechanism::Prepayment(_) | Mechanism::Fee(_) => true,
             // A later credit can also pay the charges of clauses, which percentages leave out.
             Mechanism::Percent(_) | Mechanism::Commitment(_) => {
-                credit.stages() == [Stage::CreditsBefore] && stages[..] == DEFAULT_ORDER
+                credit.stages() == [Stage::CreditsBefore] && stages == order_under(input.rules, &DEFAULT_ORDER)
             }
             _ => false,
         };

@@ -76,6 +76,9 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     if !document.grants.durations.is_empty() && !supports(machine, Feature::GrantDurations) {
         return Err(needs_upgrade());
     }
+    if document.clauses.iter().any(ClauseDocument::has_floor_terms) && !supports(machine, Feature::FloorTerms) {
+        return Err(needs_upgrade());
+    }
     if supports(machine, Feature::CustomerChanges) {
         return Ok(());
     }

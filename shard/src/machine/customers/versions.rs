@@ -12,6 +12,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::BALANCES_MAX;
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ContractDocument;
+use crate::contract::document_commitment::OnEnd;
 use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::year::{ends_year, year_of};
@@ -57,6 +58,17 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
     let in_force = contract.clauses.iter().filter(|own| own.is_in_force(next));
     let in_force: BTreeMap<&ClauseId, &Clause> = in_force.map(|own| (&own.id, own)).collect();
     for clause in before.clauses.iter().filter(|clause| clause.is_in_force(last) && clause.is_in_force(next)) {
+        let is_replaced = contract.renewal_of(&clause.id).is_some();
+        let binds = matches!(&clause.mechanism, Mechanism::Commitment(commitment)
+            if commitment.on_end == OnEnd::Term && commitment.year_of(next).is_some());
+        if binds && !is_replaced && !in_force.contains_key(&clause.id) && running_year(clause, next) == Some(next) {
+            return refuse(format!(
+                "commitment {} cannot be removed, because it has committed years from {next} on; keep the clause in \
+                 the new version. To waive those years, remove them from `years`. To charge them, set `until: {}`",
+                clause.id,
+                next.next()
+            ));
+        }
         let Some(begins) = running_year(clause, last).filter(|begins| !ends_year(*begins, last)) else { continue };
         let goes_on = in_force.get(&clause.id).and_then(|same| running_year(same, next));
         if let Some(other) = goes_on.filter(|other| *other != begins) {
@@ -67,11 +79,11 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
                 clause.id
             ));
         }
-        if goes_on.is_none() && matches!(clause.mechanism, Mechanism::Commitment(_)) {
+        if goes_on.is_none() && !is_replaced && matches!(clause.mechanism, Mechanism::Commitment(_)) {
             return refuse(format!(
                 "commitment {} cannot be removed, because its contract year is still running in {next}; keep the \
                  clause in the new version. To end the commitment, set `until: {}`, which charges any shortfall on the \
-                 bill for {next}. Alternatively, set the current contract year's amount in `years` to 0",
+                 bill for {next}. To renew it early, name it under `replaces` in the new commitment",
                 clause.id,
                 next.next()
             ));

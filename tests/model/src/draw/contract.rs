@@ -23,7 +23,7 @@ pub fn stages(rng: &mut SmallRng) -> Value {
     order.truncate(if chance(rng, 60) { order.len() } else { rng.random_range(1..=order.len()) });
     order.insert(0, "usage");
     order.push("rounding");
-    json!(order)
+    json!(model::draft::with_fixed_end(order))
 }
 
 /// A contract of `root` from `effective` on, of private rates and percentages alone.

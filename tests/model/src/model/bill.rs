@@ -221,7 +221,7 @@ pub fn fold(
             let group = item.member.group.clone();
             (item.series.account.clone(), item.sku.clone(), item.series.clone(), group, item.is_returned)
         });
-        let (retired, waived) = (BTreeMap::new(), BTreeMap::new());
+        let (true_ups, waived) = (Vec::new(), BTreeMap::new());
         let postings = std::mem::take(&mut bills.postings);
         let (settled, to_date, began, percentages) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let (later, drawn) = (whose.later, whose.drawn);
@@ -231,7 +231,7 @@ pub fn fold(
             cycle,
             items,
             lines,
-            retired,
+            true_ups,
             tallies,
             balances,
             later,

@@ -5,18 +5,35 @@ use serde_json::Value;
 
 use super::clauses::{
     commitment, credit, fees, fixed_discount, funders, limits, percent, prepayment, private_rate, repriced_months, tax,
-    tiered_rate, usage_commitment, volume, waiver,
+    tiered_rate, true_ups, usage_commitment, volume, waiver,
 };
 use super::draft::{Draft, stage_of, stages_of};
 use super::series::{in_force, list, text};
 
-/// The place within a stage: percentages before amounts, maxima before minima, and lines by agreement after fees.
+/// The place within a stage: percentages before amounts, and lines by agreement after fees.
 fn rank(clause: &Value) -> u8 {
     match text(&clause["mechanism"], "") {
-        "fixed_discount" | "fee" | "minimum" => 1,
+        "fixed_discount" | "fee" => 1,
         "custom_line" => 2,
         _ => 0,
     }
+}
+
+/// The stages that are switched on. Two of them run twice, each time for some of their clauses.
+fn steps<'a>(draft: &Draft<'a>) -> Vec<(&'a str, &'static str)> {
+    let stages = stages_of(draft);
+    let end = [
+        ("limits", "maximum"),
+        ("fees", ""),
+        ("limits", "minimum"),
+        ("credits_after", ""),
+        ("shortfall", "commitment"),
+        ("prepayment", ""),
+        ("shortfall", "purchase"),
+        ("tax", ""),
+    ];
+    let start = stages.iter().filter(|stage| end.iter().all(|step| step.0 != **stage)).map(|stage| (*stage, ""));
+    start.chain(end.into_iter().filter(|(stage, _)| stages.contains(stage))).collect()
 }
 
 /// Applies all clauses that are in force, stage by stage.
@@ -27,13 +44,19 @@ pub fn apply(draft: &mut Draft<'_>) {
     }
 
     let all: Vec<&Value> = list(contract, "clauses").iter().filter(|clause| in_force(clause, cycle)).collect();
-    let commitments: Vec<&Value> = all.iter().filter(|clause| clause["mechanism"] == "commitment").copied().collect();
-    for stage in stages_of(draft) {
-        // Clauses of a stage apply by rank; credits have an order of their own.
-        let mut clauses: Vec<&Value> = all.iter().filter(|clause| stage_of(clause) == stage).copied().collect();
+    for (stage, mechanism) in steps(draft) {
+        // Clauses of a stage apply by rank; credits and floors have an order of their own.
+        let takes = |clause: &&Value| match mechanism {
+            "" => stage_of(clause) == stage,
+            "purchase" => clause["purchase"] == true,
+            _ => clause["mechanism"] == mechanism,
+        };
+        let mut clauses: Vec<&Value> = all.iter().copied().filter(takes).collect();
         clauses.sort_by_key(|clause| rank(clause));
         if stage.starts_with("credits_") {
             clauses = credit::in_order(contract, clauses);
+        } else if stage == "usage_commitment" || matches!(mechanism, "minimum" | "commitment") {
+            true_ups::narrowest_first(&mut clauses);
         }
 
         draft.began = (0..draft.items.len()).map(|item| draft.net(item)).collect();
@@ -50,6 +73,8 @@ pub fn apply(draft: &mut Draft<'_>) {
                 "private_rate" => private_rate::apply(draft, clause),
                 "usage_commitment" => usage_commitment::apply(draft, clause),
                 "waiver" => waiver::apply(draft, clause),
+                "commitment" if stage == "shortfall" => commitment::shortfall(draft, clause),
+                "prepayment" if stage == "shortfall" => prepayment::buy(draft, clause),
                 "percent" | "commitment" => percent::apply(draft, clause),
                 "fixed_discount" => fixed_discount::apply(draft, clause),
                 "volume" => volume::apply(draft, clause),
@@ -65,21 +90,11 @@ pub fn apply(draft: &mut Draft<'_>) {
             }
         }
 
-        // Commitments and purchased prepayments also act at the end of these stages.
-        match stage {
-            "private_rates" => repriced_months::limit_surcharges(draft),
-            "limits" => list(contract, "clauses")
-                .iter()
-                .filter(|clause| clause["mechanism"] == "minimum")
-                .for_each(|clause| repriced_months::restore_minimums(draft, clause)),
-            "cross_service_percent" => commitments.iter().for_each(|clause| commitment::note(draft, clause)),
-            "shortfall" => all.iter().for_each(|clause| match text(&clause["mechanism"], "") {
-                "commitment" => commitment::shortfall(draft, clause),
-                // Behind all that could settle it.
-                "prepayment" if clause["purchase"] == true => prepayment::buy(draft, clause),
-                _ => {}
-            }),
-            _ => {}
+        if stage == "private_rates" {
+            repriced_months::limit_surcharges(draft);
+        } else if mechanism == "minimum" {
+            let minimums = list(contract, "clauses").iter().filter(|clause| clause["mechanism"] == "minimum");
+            minimums.for_each(|clause| repriced_months::restore_minimums(draft, clause));
         }
     }
     funders::refill(draft, &Value::Null);

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::balance::paid_by;
 use super::calendar::Cycle;
 use super::charge::same_item;
+use super::clauses::true_ups::TrueUp;
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
@@ -69,8 +70,7 @@ pub struct Draft<'a> {
     /// In the order of ties: account, SKU, the rest; what clauses charge after all usage.
     pub items: Vec<Item>,
     pub lines: Vec<Line>,
-    /// What commitments were retired when their stage ended, by balance and item.
-    pub retired: BTreeMap<String, Vec<(usize, Exact)>>,
+    pub true_ups: Vec<TrueUp>,
     pub tallies: Tallies,
     pub year_begins: Cycle,
     pub credited: &'a CreditedCharges,
@@ -130,7 +130,7 @@ pub fn in_scope(scope: &Value, item: &Item) -> bool {
 }
 
 /// How narrow a scope is: a SKU, then what lines are by, then a service, then whose they are.
-fn granularity(scope: &Value) -> [usize; 4] {
+pub fn granularity(scope: &Value) -> [usize; 4] {
     let names = |field: &&str| !scope[*field].is_null();
     let by = ["usage_type", "operation", "region"].iter().filter(|field| names(field)).count();
     let attributes = scope["attributes"].as_object().map_or(0, |names| names.len());
@@ -423,17 +423,24 @@ pub const STAGES: &[&str] = &[
     "credits_before",
     "cross_service_percent",
     "limits",
-    "prepayment",
     "fees",
     "credits_after",
     "shortfall",
+    "prepayment",
     "tax",
 ];
+
+/// The stages from `limits` on keep their order, whatever a document states.
+pub fn with_fixed_end(mut stages: Vec<&str>) -> Vec<&str> {
+    let place = |stage: &str| STAGES.iter().skip_while(|known| **known != "limits").position(|known| *known == stage);
+    stages.sort_by_key(|stage| (*stage == "rounding", place(stage)));
+    stages
+}
 
 /// The stages of a bill, as the contract or the catalogue has them.
 pub fn stages_of<'a>(draft: &Draft<'a>) -> Vec<&'a str> {
     let stated = [draft.contract, draft.catalogue].into_iter().find(|document| !document["stages"].is_null());
-    stated.map_or(STAGES.to_vec(), |document| names(&document["stages"]))
+    stated.map_or(STAGES.to_vec(), |document| with_fixed_end(names(&document["stages"])))
 }
 
 pub fn has_stage(draft: &Draft<'_>, stage: &str) -> bool {

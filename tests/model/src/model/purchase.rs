@@ -42,10 +42,8 @@ pub fn purchases(
         }
     }
 
-    // Taxes see a prepayment only if they come after it.
     let mut tax_lines = Vec::new();
-    let mut later = order.map_or(vec!["shortfall", "tax"], |document| names(&document["stages"])).into_iter();
-    if later.any(|stage| stage == "shortfall") && later.any(|stage| stage == "tax") {
+    if order.is_none_or(|document| names(&document["stages"]).contains(&"tax")) {
         let taxes = list(contract, "clauses").iter().filter(|own| own["mechanism"] == "tax" && in_force(own, cycle));
         for clause in taxes {
             let charges = prepayments.iter().map(|(item, amount)| (item, amount.clone()));

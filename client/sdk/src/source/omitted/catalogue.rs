@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_shard::contract::document::ClauseDocument;
 use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument, MeterDocument};
 use reckoner_shard::pricing::document_fee::{FeePeriod, Prorate};
 use reckoner_shard::pricing::document_plan::PlanDocument;
@@ -10,8 +11,10 @@ use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::document_price::{PriceChange, PriceDocument, Rates};
 use reckoner_shard::pricing::postal::document::PostalRatesDocument;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use super::floors::{check_stages, complete_floors};
 use super::notes::{Notes, keep};
 use crate::source::stated_keys::{Keys, StatedKeys};
 
@@ -24,6 +27,10 @@ pub fn complete_catalogue(
 ) {
     let Some(keys) = &keys.of_document() else { return keep_same_calls(version, base) };
     let mut kept = Vec::new();
+    if !keys.omits("stages") {
+        let stored = base.filter(|base| base.effective == version.effective).and_then(|base| base.stages.as_deref());
+        check_stages(&format!("catalogue '{}'", version.name), version.stages.as_deref(), stored, notes);
+    }
     if let Some(base) = base {
         keep!(kept, keys, "", version, base, [rounding, stages, meters, skus, pools, fees, issuer, services, terms]);
         keep!(kept, keys, "", version, base, [waves, sign_up, self_service]);
@@ -184,11 +191,28 @@ pub fn complete_shared<'t>(
     all.sort_by_key(|terms| terms.effective);
     for terms in all {
         let previous = known.range(..=terms.key()).next_back().map(|(_, known)| SharedTerms::clone(known));
-        if let Some((keys, previous)) = keys.of_shared(terms).zip(previous.filter(|known| known.name == terms.name)) {
-            complete_terms(terms, &keys, &previous, notes);
+        if let Some(keys) = &keys.of_shared(terms) {
+            let previous = previous.filter(|known| known.name == terms.name);
+            complete_shared_floors(terms, keys, previous.as_ref(), notes);
+            previous.into_iter().for_each(|previous| complete_terms(terms, keys, &previous, notes));
         }
         known.insert(terms.key(), terms);
     }
+}
+
+fn complete_shared_floors(terms: &mut SharedTerms, keys: &Keys<'_>, previous: Option<&SharedTerms>, notes: &mut Notes) {
+    let (stated, mut kept) = (shared_clauses(terms), Vec::new());
+    let mut clauses = stated.clone();
+    complete_floors(&mut clauses, keys, &previous.map(shared_clauses).unwrap_or_default(), &mut kept);
+    if clauses != stated {
+        terms.fields.insert("clauses".into(), json!(clauses));
+    }
+    notes.add_kept(&terms.to_string(), &kept);
+}
+
+/// Empty if they cannot be read, which the check of the catalogue reports.
+pub fn shared_clauses(terms: &SharedTerms) -> Vec<ClauseDocument> {
+    terms.fields.get("clauses").and_then(|clauses| Vec::deserialize(clauses).ok()).unwrap_or_default()
 }
 
 fn complete_terms(terms: &mut SharedTerms, keys: &Keys<'_>, previous: &SharedTerms, notes: &mut Notes) {

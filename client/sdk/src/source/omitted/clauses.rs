@@ -4,8 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use reckoner_shard::base::time::{CycleId, CycleOrDay};
-use reckoner_shard::contract::commitment::YEAR;
+use reckoner_shard::base::time::{CycleId, CycleOrDay, YEAR};
 use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 use reckoner_shard::contract::document_scope::{LadderPeriod, ScopeDocument};
 use reckoner_shard::pricing::document_fee::Prorate;
@@ -82,7 +81,34 @@ pub(super) fn continue_clauses(contract: &mut ContractDocument, previous: Contra
                 year.starts.or(Some(known.starts.unwrap_or(began.first())).filter(|starts| *starts < begins));
         }
     }
+    // A renewal reads the terms of the commitment that it replaces.
+    for (id, _) in renewals(contract) {
+        let Some(mut replaced) = omitted.remove(&id) else { continue };
+        let began = begins(&replaced, previous.effective);
+        replaced.dates_mut()[0].get_or_insert(CycleOrDay::Cycle(began));
+        contract.clauses.push(replaced);
+    }
     keep_predecessors(contract, omitted.into_values().collect(), previous.effective);
+}
+
+/// The commitments that others replace in this version, each with the cycle in which that happens.
+fn renewals(contract: &ContractDocument) -> Vec<(String, CycleId)> {
+    let renewal = |clause: &ClauseDocument| {
+        let ClauseDocument::Commitment(terms) = clause else { return None };
+        let starts = terms.starts.unwrap_or(begins(clause, contract.effective));
+        terms.replaces.clone().zip(Some(starts).filter(|starts| *starts >= contract.effective))
+    };
+    contract.clauses.iter().filter_map(renewal).collect()
+}
+
+/// A commitment ends at the latest when its renewal starts.
+pub(super) fn end_replaced(contract: &mut ContractDocument) {
+    for (id, starts) in renewals(contract) {
+        for replaced in contract.clauses.iter_mut().filter(|clause| clause.id() == id) {
+            let [_, until] = replaced.dates_mut();
+            *until = until.filter(|until| until.after() < starts).or(Some(CycleOrDay::Cycle(starts)));
+        }
+    }
 }
 
 /// A yearly clause that another one replaces stays for a year as an ended clause, since its successor reads its totals.

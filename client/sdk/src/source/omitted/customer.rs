@@ -7,7 +7,10 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::document::{ContractDocument, SubscriptionDocument};
 
-use super::clauses::{continue_clauses, continue_successions, prorate_limits, reset_clauses, restated_totals};
+use super::clauses::{
+    continue_clauses, continue_successions, end_replaced, prorate_limits, reset_clauses, restated_totals,
+};
+use super::floors::{check_stages, complete_floors};
 use super::notes::{Notes, keep};
 use crate::proto::DocumentsRequest;
 use crate::source::any_document::Document;
@@ -48,7 +51,17 @@ impl CustomerVersions {
     fn complete_contract(&self, contract: &mut ContractDocument, keys: &Keys<'_>, notes: &mut Notes) {
         let effective = contract.effective;
         reset_clauses(contract, keys);
-        match self.contracts.iter().filter(|known| known.effective <= effective).max_by_key(|known| known.effective) {
+        let previous =
+            self.contracts.iter().filter(|known| known.effective <= effective).max_by_key(|known| known.effective);
+        let (subject, mut kept) = (format!("the contract of '{}'", contract.root), Vec::new());
+        if !keys.omits("stages") {
+            let stored =
+                previous.filter(|known| known.effective == effective).and_then(|known| known.stages.as_deref());
+            check_stages(&subject, contract.stages.as_deref(), stored, notes);
+        }
+        complete_floors(&mut contract.clauses, keys, previous.map_or(&[], |known| &known.clauses), &mut kept);
+        notes.add_kept(&subject, &kept);
+        match previous {
             Some(ended) if ended.until.is_some_and(|until| until <= effective) => renew(contract, keys, ended, notes),
             Some(previous) => amend(contract, keys, previous, notes),
             None if keys.omits("starts") => {
@@ -58,6 +71,7 @@ impl CustomerVersions {
             None => (),
         }
         continue_successions(contract);
+        end_replaced(contract);
         prorate_limits(contract, keys);
     }
 }

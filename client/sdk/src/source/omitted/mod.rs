@@ -5,4 +5,5 @@
 pub mod catalogue;
 mod clauses;
 pub mod customer;
+mod floors;
 pub mod notes;

@@ -1,20 +1,21 @@
 //! A spend commitment by contract year: what a cycle retires of it, and what is missing when the year closes
 //! (docs/pricing/rules/commitments.md).
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::limits::before_credits;
+use super::limits::spend;
+use super::true_ups::{self, TrueUp};
 use super::year::differences;
 use super::year::starts;
 use crate::model::balance::{of_months, of_year};
 use crate::model::calendar::{Cycle, months};
 use crate::model::draft::{Draft, Item, in_scope};
-use crate::model::exact::{Exact, exact, rounded, whole};
+use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
 use crate::model::line::ReturnedCharge;
 use crate::model::paid_terms::{has_terms, note_terms, taxes_of, worth};
 use crate::model::refunds::{self, Others};
 use crate::model::rounding::{SCALE, is_by_line, payable_of};
-use crate::model::series::{list, text};
+use crate::model::series::{in_force, list, text};
 
 /// Whether the cycle is the last of the clause or of its contract.
 fn ends(draft: &Draft<'_>, clause: &Value) -> bool {
@@ -41,43 +42,58 @@ pub fn is_marketplace(draft: &Draft<'_>, clause: &Value, item: usize) -> bool {
     clause["marketplace"].is_object() && in_scope(&clause["marketplace"], &draft.items[item])
 }
 
-/// What this cycle retires by now: what is left to pay of usage, credits added back, and apart from it the
-/// marketplace's.
-fn retired(draft: &Draft<'_>, clause: &Value, begins: Cycle) -> Vec<(String, Vec<(usize, Exact)>)> {
-    let usage = (0..draft.items.len()).filter(|item| draft.items[*item].is_usage);
-    let (market, _): (Vec<usize>, Vec<usize>) = usage.partition(|item| is_marketplace(draft, clause, *item));
-    let mut own = draft.chosen(clause, None);
-    own.retain(|item| !market.contains(item));
-    let left = |items: &[usize]| -> Vec<(usize, Exact)> {
-        let amount =
-            |item| if clause["credits_reduce"] == true { draft.net(item) } else { before_credits(draft, &[item]) };
-        items.iter().filter(|item| !draft.items[**item].is_returned).map(|item| (*item, amount(*item))).collect()
-    };
-    // Also what usage of the year costs more or less by now.
-    let to_date = left(&differences(draft, clause, None));
-    let balance = |kind: &str| of_year(kind, text(&clause["id"], ""), begins);
-    vec![(balance("retired"), [left(&own), to_date].concat()), (balance("marketplace"), left(&market))]
-}
-
-/// Notes what is retired when the stage of the percentage has ended.
-pub fn note(draft: &mut Draft<'_>, clause: &Value) {
-    let Some((begins, ..)) = year_of(draft, clause) else { return };
-    let noted = retired(draft, clause, begins);
-    draft.retired.extend(noted);
-}
-
-/// Counts what was retired, and charges what is missing when the year closes, or a part of it that ends before.
-pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
-    let Some((begins, amount, closes)) = year_of(draft, clause) else { return };
-    // In an order that has this stage first, what is there so far.
-    for (balance, so_far) in retired(draft, clause, begins) {
-        let (kind, id) = crate::model::balance::parts(&balance);
-        draft.post(&balance, -draft.tallies.returned_of(id, kind, |_, _| true));
-        for (item, amount) in draft.retired.get(&balance).cloned().unwrap_or(so_far) {
-            draft.tallies.count(item, id, kind, amount.clone());
-            draft.post(&balance, amount);
+/// Posts the cycle's spend, and apart from it the marketplace's.
+fn count(draft: &mut Draft<'_>, clause: &Value, begins: Cycle) {
+    let (id, credits_reduce) = (text(&clause["id"], ""), clause["credits_reduce"] == true);
+    let kind_of = |draft: &Draft<'_>, item| if is_marketplace(draft, clause, item) { "marketplace" } else { "retired" };
+    let mut counted = Vec::new();
+    let in_scope = draft.chosen(clause, None);
+    for item in (0..draft.items.len()).filter(|item| draft.items[*item].is_usage && !draft.items[*item].is_returned) {
+        if in_scope.contains(&item) || is_marketplace(draft, clause, item) {
+            counted.push((item, kind_of(draft, item), spend(draft, &[item], credits_reduce)));
         }
     }
+    let to_date = differences(draft, clause, None).into_iter();
+    counted.extend(to_date.map(|item| (item, "retired", spend(draft, &[item], credits_reduce))));
+    for fee in true_ups::named_fees(draft, clause, None) {
+        let lines = draft.lines_of(fee).filter(|line| credits_reduce || !draft.is_by(line, &["credit"]));
+        let kind = kind_of(draft, fee);
+        counted.push((fee, kind, lines.map(|line| &line.amount).total()));
+        for (item, _, share) in draft.percentages.clone().into_iter().filter(|(_, charge, _)| *charge == fee) {
+            draft.tallies.count(item, id, kind, share);
+        }
+    }
+
+    let direct = true_ups::count(draft, (clause, clause), None);
+    let marketplace = clause.get("marketplace").map(|scope| json!({ "scope": scope }));
+    let mut marketplace = marketplace.map_or(Vec::new(), |coverage| true_ups::count(draft, (clause, &coverage), None));
+    marketplace.retain(|true_up| direct.iter().all(|other| other.item != true_up.item));
+    for (kind, true_ups) in [("retired", direct), ("marketplace", marketplace)] {
+        for TrueUp { item, shortfall, .. } in true_ups {
+            counted.push((
+                item,
+                kind,
+                shortfall.map_or_else(|| spend(draft, &[item], credits_reduce), |of_year| of_year.0),
+            ));
+        }
+        draft.post(&of_year(kind, id, begins), -draft.tallies.returned_of(id, kind, |_, _| true));
+    }
+    for (item, kind, amount) in counted {
+        draft.tallies.count(item, id, kind, amount.clone());
+        draft.post(&of_year(kind, id, begins), amount);
+    }
+}
+
+fn can_be_prepaid(draft: &Draft<'_>, commitment: &Value) -> bool {
+    let is_prepayment = |clause: &&Value| clause["mechanism"] == "prepayment" && in_force(clause, draft.cycle);
+    let mut prepayments = list(draft.contract, "clauses").iter().filter(is_prepayment);
+    prepayments.any(|clause| true_ups::can_meet(draft, clause, std::slice::from_ref(commitment)))
+}
+
+/// Counts the spend, and charges what is missing when the year closes, or a part of it that ends before.
+pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
+    let Some((begins, amount, closes)) = year_of(draft, clause) else { return };
+    count(draft, clause, begins);
 
     let id = text(&clause["id"], "");
     let next = months(draft.cycle) + 1;
@@ -99,7 +115,10 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     let balance = |kind: &str| of_year(kind, id, begins);
     let (charged, is_part) = (of_months("shortfall", id, begins, until), until < begins + 12);
     let before = draft.used_elsewhere(&charged);
-    let all = |name: &str| draft.used_elsewhere(name) + draft.postings.get(name).cloned().unwrap_or_else(|| whole(0));
+    // Beside a prepayment, this cycle follows the corrections of earlier ones.
+    let follows = closes && can_be_prepaid(draft, clause);
+    let elsewhere = |name: &str| if follows { draft.used_before(name) } else { draft.used_elsewhere(name) };
+    let all = |name: &str| elsewhere(name) + draft.postings.get(name).cloned().unwrap_or_else(|| whole(0));
     let most = rounded(&(&committed * exact(text(&clause["marketplace_share"], "0.25"))), SCALE);
     let market = all(&balance("marketplace")).min(most).max(whole(0));
     // What a part of a year was charged counts as retired for what comes after it alone.
@@ -125,7 +144,11 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     let kept = draft.charge(clause, &payer, kept);
     draft.post(&refunds::refunded(&charged), -kept.clone());
     let rest = -due.clone() - kept;
-    if rest > whole(0) || rest < whole(0) && elsewhere.is_some() {
+    let is_returned = rest > whole(0) || rest < whole(0) && elsewhere.is_some();
+    if !due.is_zero() {
+        true_ups::note(draft, clause, &payer).shortfall = Some((due.clone(), closes && !is_returned));
+    }
+    if is_returned {
         let paid = elsewhere.unwrap_or(draft.drawn);
         let amount = (draft.exchange)(&payer).map_or(rest.clone(), |now| worth(paid, &charged, &now, &rest));
         let more = -draft.charge(clause, &payer, rest.clone() - amount);
@@ -137,7 +160,9 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     if is_part {
         draft.post(&balance("retired"), due);
     }
-    if closes {
+    if follows {
+        draft.post(&of_months("tally", &format!("*%2Ffollows%2Fyear%2F{id}"), next - 1, next), whole(1));
+    } else if closes {
         draft.post(&of_months("committed", id, begins, until), committed);
     }
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::repriced_months::annual_volume_price;
+use super::true_ups;
 use crate::model::balance::{of_months, of_payer};
 use crate::model::calendar::months;
 use crate::model::draft::Draft;
@@ -20,6 +21,13 @@ pub fn before_credits(draft: &Draft<'_>, items: &[usize]) -> Exact {
     };
     let lines = items.iter().flat_map(|item| draft.lines_of(*item));
     lines.filter(|line| !before(&line.origin)).map(|line| &line.amount).total()
+}
+
+/// The sum of some items without the itemised custom lines on them, and without credits unless these reduce it.
+pub fn spend(draft: &Draft<'_>, items: &[usize], credits_reduce: bool) -> Exact {
+    let skipped: &[&str] = if credits_reduce { &["custom_line"] } else { &["custom_line", "credit"] };
+    let lines = items.iter().flat_map(|item| draft.lines_of(*item));
+    lines.filter(|line| !draft.is_by(line, skipped)).map(|line| &line.amount).total()
 }
 
 /// What of a clause's limit holds in the cycle, by days of its own; `None` where none does.
@@ -46,10 +54,16 @@ pub fn minimum(draft: &mut Draft<'_>, clause: &Value) {
         if of_now(draft, &items).is_empty() && payer.is_some() && only.is_none() {
             continue;
         }
-        let missing = &least - before_credits(draft, &of_now(draft, &items));
+        let true_ups =
+            true_ups::count(draft, (clause, clause), payer.as_deref()).into_iter().map(|true_up| true_up.item);
+        let counted = Vec::from_iter(of_now(draft, &items).into_iter().chain(true_ups));
+        let fees = true_ups::named_fees(draft, clause, payer.as_deref());
+        let missing = &least - spend(draft, &counted, false) - fees.iter().map(|fee| draft.net(*fee)).total();
         note_minimum(draft, clause, &items, payer.as_deref(), -&missing);
         let account = payer.or(only.clone()).unwrap_or_else(|| draft.bearer(clause));
-        draft.charge(clause, &account, missing.max(whole(0)));
+        if !draft.charge(clause, &account, missing.max(whole(0))).is_zero() {
+            true_ups::note(draft, clause, &account);
+        }
     }
 }
 

@@ -14,6 +14,7 @@ pub mod repriced_months;
 pub mod settled_amounts;
 pub mod tax;
 pub mod tiered_rate;
+pub mod true_ups;
 pub mod usage_commitment;
 pub mod volume;
 pub mod waiver;

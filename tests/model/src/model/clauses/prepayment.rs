@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::true_ups;
 use crate::model::balance::{name, paid_by};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, ten_to, whole};
@@ -31,10 +32,6 @@ pub fn left_to_buy(clause: &Value, balances: &BTreeMap<String, Exact>) -> (Strin
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let balance_name = name("prepayment", text(&clause["id"], ""));
-    let items = draft.chosen_all(clause, None);
-    let nets: Vec<Exact> = items.iter().map(|item| draft.net(*item).max(whole(0))).collect();
-    let total: Exact = nets.iter().total();
-    let share = number(&clause["percent"], "0") / whole(100);
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
     let forfeited = name("forfeited", text(&clause["id"], ""));
@@ -55,7 +52,33 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         ["purchase", "refunded", "refunded_use"].map(|of| name(of, text(&clause["id"], "")));
     let lost_by_then = (&lost - draft.used_later(&of_unused) - draft.used_later(&of_used)).max(whole(0));
     let bought = (&amount - lost_by_then).min(draft.posted_to(&purchase).max(amount) - lost);
-    let balance = draft.usable(draft.left(&balance_name, bought.clone()));
+    // Usage may take what later shortfalls have drawn, and a cycle's own shortfall gets only what is really left.
+    let of_shortfalls = name("tally", &format!("*%2Fprepaid%2Fshortfalls%2F{}", text(&clause["id"], "")));
+    let top_up = draft.topped_up(&balance_name, clause) - number(&clause["amount"], "0");
+    let bought = bought + draft.used_later(&of_shortfalls).min(draft.used_later(&balance_name) - top_up).max(whole(0));
+    let unused = &bought - draft.used_before(&balance_name) - draft.used_later(&balance_name).max(whole(0));
+    let left = (draft.left(&balance_name, bought.clone()) - of(draft.drawn, &of_shortfalls)).max(unused.clone());
+    let drawn = settle(draft, clause, true_ups::prepaid(draft, clause, false), left);
+    let paid = settle(draft, clause, true_ups::prepaid(draft, clause, true), unused - &drawn);
+    draft.post(&of_shortfalls, paid.clone());
+    let drawn = drawn + paid;
+
+    // A bill that draws again notes how much of the refunded usage is gone by then.
+    draft.post(&forfeited, draft.drawn.get(&forfeited).cloned().unwrap_or_default());
+    let (more, gone_before) = (&drawn - own - draft.restored(&balance_name), gone(draft.posted_to(&balance_name)));
+    let returns = more.clone().max(whole(0)).min(may_return.clone()).min(gone_before.clone());
+    let leaves = gone(draft.posted_to(&balance_name) + more.min(whole(0))) - &gone_before;
+    draft.post(&reversed, may_return + &leaves - &returns);
+    let unposted = gone_before - forfeited_so_far;
+    draft.post(&forfeited, if drawn > whole(0) { unposted + leaves - returns } else { unposted.min(whole(0)) });
+    draft.post(&balance_name, drawn);
+    draft.charge_missing(clause, &balance_name, &bought);
+}
+
+/// Settles some items from a balance, and returns the amount drawn.
+fn settle(draft: &mut Draft<'_>, clause: &Value, items: Vec<usize>, left: Exact) -> Exact {
+    let (balance, share) = (draft.usable(left), number(&clause["percent"], "0") / whole(100));
+    let total: Exact = items.iter().map(|item| draft.net(*item).max(whole(0))).total();
     // All is settled where the balance pays for it, else as much as the balance pays for.
     let pays = |charges: &Exact| rounded(&(charges * (whole(1) - &share)), SCALE);
     let (settled, drawn) = if balance > whole(0) && draft.line_of(pays(&total)) <= balance {
@@ -74,17 +97,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     for ((item, charge), paid) in items.into_iter().zip(charges).zip(paid) {
         draft.add(clause, item, None, -(charge - &paid));
         draft.add(clause, item, None, -paid.clone());
-        draft.settled.push((item, balance_name.clone(), paid));
+        draft.settled.push((item, name("prepayment", text(&clause["id"], "")), paid));
     }
-
-    // A bill that draws again notes how much of the refunded usage is gone by then.
-    draft.post(&forfeited, draft.drawn.get(&forfeited).cloned().unwrap_or_default());
-    let (more, gone_before) = (&drawn - own - draft.restored(&balance_name), gone(draft.posted_to(&balance_name)));
-    let returns = more.clone().max(whole(0)).min(may_return.clone()).min(gone_before.clone());
-    let leaves = gone(draft.posted_to(&balance_name) + more.min(whole(0))) - &gone_before;
-    draft.post(&reversed, may_return + &leaves - &returns);
-    let unposted = gone_before - forfeited_so_far;
-    draft.post(&forfeited, if drawn > whole(0) { unposted + leaves - returns } else { unposted.min(whole(0)) });
-    draft.post(&balance_name, drawn);
-    draft.charge_missing(clause, &balance_name, &bought);
+    drawn
 }

@@ -31,7 +31,9 @@ pub fn restore_minimums(draft: &mut Draft<'_>, clause: &Value) {
     }
     for ((name, bearer), rebate) in rebates {
         let covered = draft.used_before(&name).clamp(whole(0), rebate.clone());
-        draft.charge(clause, &bearer, rebate - &covered);
+        if !draft.charge(clause, &bearer, rebate - &covered).is_zero() {
+            super::true_ups::note(draft, clause, &bearer);
+        }
         draft.post(&name, -covered);
     }
 }

@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::tiered_rate::{ladders, tier_of};
+use super::true_ups::{self, TrueUp};
 use super::year::{apply_tiers, tally, to_date};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
@@ -99,7 +100,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     to_date(draft, clause, None, climbed.unseen(&used));
 
     if clause["true_up"] == true && clause["waits"] != true {
-        let missing = (committed - used).max(whole(0)) * number(&clause["true_up_rate"], "1");
-        draft.charge(clause, &draft.bearer(clause), rounded(&missing, SCALE));
+        let true_ups = true_ups::count(draft, (clause, clause), None);
+        let met = |true_up: &TrueUp| if by_unit { true_up.units.clone() } else { draft.net(true_up.item) };
+        let units = (committed - used - true_ups.iter().map(met).total()).max(whole(0));
+        let (amount, payer) = (rounded(&(&units * number(&clause["true_up_rate"], "1")), SCALE), draft.bearer(clause));
+        if !draft.charge(clause, &payer, amount).is_zero() {
+            true_ups::note(draft, clause, &payer).units = if by_unit { units } else { whole(0) };
+        }
     }
 }

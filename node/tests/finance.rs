@@ -133,6 +133,11 @@ fn a_new_version_keeps_what_it_omits() {
 }
 
 #[test]
+fn floors_have_their_defaults_and_export_as_signed() {
+    run("test_floors");
+}
+
+#[test]
 fn the_example_application_lives_through_14_months() {
     run("test_example_app");
 }

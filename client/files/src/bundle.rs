@@ -23,6 +23,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::annual::year_terms::YearTerms;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::body::codec;
+use reckoner_shard::billing::floors::unposted::{recall_true_ups, settled_years};
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
@@ -281,7 +282,10 @@ impl Bundle {
         }
 
         // The bundle supplies the inputs that a shard would take from its state.
-        let counters = self.unpack(&catalogue)?;
+        let (counters, mut balances) = (self.unpack(&catalogue)?, self.balances.clone());
+        if contract.as_ref().is_some_and(|contract| !settled_years(contract, cycle, true).is_empty()) {
+            recall_true_ups(&self.bodies()?, &mut balances);
+        }
         let contract =
             contract.map(|contract| FoldContract { version: 0, hash: contract.hash, contract: Arc::new(contract) });
         Ok(FoldSource {
@@ -298,7 +302,7 @@ impl Bundle {
             catalogue: Arc::new(catalogue),
             contract,
             counters,
-            balances: self.balances.clone(),
+            balances,
             drawn_later: self.drawn_later.clone(),
             year_terms: self.year_terms.iter().map(BundledTerms::read).collect::<Result<_, _>>()?,
             earlier: Vec::new(),

@@ -112,21 +112,21 @@ impl Compiler<'_> {
             let Mechanism::Commitment(renewal) = &clause.mechanism else { continue };
             let (id, starts) = (&clause.id, renewal.starts);
             let Some(old) = renewal.replaces.as_ref().filter(|_| self.document.effective <= starts) else { continue };
-            let is_old = |other: &&Clause| other.id == *old && matches!(other.mechanism, Mechanism::Commitment(_));
-            let (problem, help) = match clauses.iter().find(is_old).filter(|_| old != id) {
-                None => {
-                    ("the contract has no other commitment with this id", "correct the id, or remove `replaces`".into())
-                }
-                Some(_) if !replaced.insert(old) => ("another clause replaces it too", "remove one `replaces`".into()),
-                Some(_) if clause.effective != starts => ("its first year began earlier", "remove `starts`".into()),
-                Some(old) if old.until != Some(starts) => (
-                    "that commitment does not end when this one starts",
-                    format!("set `until: {starts}` in clause {}", old.id),
-                ),
-                Some(_) => continue,
+            // A file can leave the old clause out. It is added from the previous version.
+            let Some(old) = clauses.iter().find(|other| other.id == *old) else { continue };
+            let (problem, help) = if old.id == *id || !matches!(old.mechanism, Mechanism::Commitment(_)) {
+                ("that is no other commitment", "correct the id, or remove `replaces`".to_owned())
+            } else if !replaced.insert(&old.id) {
+                ("another clause replaces it too", "remove one `replaces`".to_owned())
+            } else if clause.effective != starts {
+                ("its own first year began earlier", "remove `starts`".to_owned())
+            } else if old.until != Some(starts) {
+                ("that commitment does not end when this one starts", format!("set `until: {starts}` in it"))
+            } else {
+                continue;
             };
             let path = DocumentPath::top().key("clauses").index(index).key("replaces");
-            self.problems.error(&path, format!("clause {id} cannot replace {old}, because {problem}"), help);
+            self.problems.error(&path, format!("clause {id} cannot replace {}, because {problem}", old.id), help);
         }
     }
 }

@@ -211,7 +211,8 @@ fn a_scope_must_match_charges_that_its_clause_looks_at() {
         (&format!(r#"{percent},"trigger":{{"scope":@,"spend":"3"}}"#), "trigger", 2),
         (&format!(r#"{percent},"scope":@"#), "scope", 2),
         (r#""mechanism":"maximum","amount":"9","scope":@"#, "scope", 2),
-        (r#""mechanism":"prepayment","amount":"9","scope":@"#, "scope", 2),
+        (r#""mechanism":"minimum","amount":"9","scope":@"#, "scope", 3),
+        (r#""mechanism":"prepayment","amount":"9","scope":@"#, "scope", 3),
         (r#""mechanism":"credit","stage":"before","amount":"9","scope":@"#, "scope", 2),
         (r#""mechanism":"credit","stage":"after","amount":"9","scope":@"#, "scope", 3),
     ] {

@@ -82,7 +82,8 @@ fn terms_of<'c>(contract: &ContractDocument, clause: &'c ClauseDocument, cycle: 
             let [first, next] = [year, year + 1].map(|own| CycleId::from_ordinal(starts + own * YEAR));
             let (amount, until) = (own.years.get(year as usize)?, next.into_iter().chain(until).min());
             let is_global = own.scope == Default::default() && own.exclude.is_empty();
-            Terms { amount, percent: &own.percent, is_prepaid: false, is_global, first: first?, until }
+            let percent = own.percent_by_year.get(year as usize).unwrap_or(&own.percent);
+            Terms { amount, percent, is_prepaid: false, is_global, first: first?, until }
         }
         _ => return None,
     };

@@ -26,6 +26,7 @@ use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
 
+use super::older_true_ups;
 use crate::base::workers;
 use crate::peers::resources::Resources;
 use crate::peers::{blobs, contents, history};
@@ -331,6 +332,9 @@ pub fn gather(
         let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
         fold.earlier = cycles.balance_documents(cycle).map(|(_, bill)| bill.content()).collect();
     }
+    if wanted != FoldScope::Balances {
+        older_true_ups::count(resources, view, &mut fold)?;
+    }
     // A new bill names the earlier ones, so they must be intact on disk.
     let read = if wanted == FoldScope::Due { body } else { cached_body };
     let earlier = fold.earlier.iter().map(|bill| read(resources, view, root, cycle, bill.body_hash));
@@ -381,7 +385,7 @@ pub fn sales(resources: &Resources, view: &View, bodies: &[BillBody]) -> Result<
 }
 
 /// A bill's body from this node's disk.
-fn body(
+pub(super) fn body(
     resources: &Resources,
     view: &View,
     root: &AccountId,
@@ -410,13 +414,13 @@ fn cached_body(
     Ok(body)
 }
 
-fn decode(bytes: &[u8]) -> Result<BillBody, FoldUnavailable> {
+pub(super) fn decode(bytes: &[u8]) -> Result<BillBody, FoldUnavailable> {
     // Its hash is right, so it was written by a program that knows more.
     codec::decode(bytes)
         .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
 }
 
-fn content(
+pub(super) fn content(
     resources: &Resources,
     view: &View,
     root: &AccountId,

@@ -9,6 +9,7 @@ pub mod consistency_check;
 mod content_writer;
 mod due_work;
 pub mod folds;
+mod older_true_ups;
 pub mod payment_recall;
 pub mod plain_folds;
 pub mod registry;

@@ -115,9 +115,9 @@ fn every_clause_says_what_it_did() {
         ]),
         box100,
         &[
-            "20.00 USD: clause c1 adds 50 percent to 40.00 USD for 40 Hrs of box beyond the 60 committed",
-            "30.00 USD: clause c2 charges what is missing of what was committed, of which 100.00 USD was met",
             "15.00 USD: clause c3 charges 30 units that are missing of what was committed, at 0.5 each",
+            "20.00 USD: clause c1 adds 50 percent to 40.00 USD for 40 Hrs of box beyond the 60 committed",
+            "15.00 USD: clause c2 charges what is missing of what was committed, of which 115.00 USD was met",
         ],
     );
     check(
@@ -138,7 +138,7 @@ fn every_clause_says_what_it_did() {
         json!([
             {"mechanism": "credit", "amount": "5"},
             {"mechanism": "fixed_discount", "amount": "7"},
-            {"mechanism": "prepayment", "amount": "9", "percent": "10"},
+            {"mechanism": "prepayment", "amount": "9", "scope": {"service": "ec2"}, "percent": "10"},
             {"mechanism": "percent_fee", "percent": "10", "minimum": "20", "service": "support"},
             {"mechanism": "fee", "amount": "2", "quantity": "3", "account": "a"},
             {"mechanism": "custom_line", "amount": "-1", "account": "a"},
@@ -149,13 +149,13 @@ fn every_clause_says_what_it_did() {
         &[
             "-5.00 USD: clause c1 settles it from the credit's balance; 100.00 USD was left of box by the lines below",
             "-7.00 USD: clause c2 takes off a part of a fixed amount; 95.00 USD was left of box by the lines below",
-            "-1.00 USD: clause c3 takes off 10 percent of 10.00 USD of box that is settled from what was paid in advance",
-            "-9.00 USD: clause c3 draws it from what was paid in advance for 10.00 USD of box",
-            "7.80 USD: clause c4 charges 10 percent of 78.00 USD of spend",
-            "12.20 USD: clause c4 fills the fee on 78.00 USD of spend up to its minimum",
+            "8.80 USD: clause c4 charges 10 percent of 88.00 USD of spend",
+            "11.20 USD: clause c4 fills the fee on 88.00 USD of spend up to its minimum",
             "6.00 USD: clause c5 charges 3 at 2 each",
             "-1.00 USD: clause c6 is a flat line",
             "27.00 USD: clause c7 charges what is missing of the year's commitment, of which 93.00 USD was met",
+            "-1.00 USD: clause c3 takes off 10 percent of 10.00 USD of box that is settled from what was paid in advance",
+            "-9.00 USD: clause c3 draws it from what was paid in advance for 10.00 USD of box",
             "2.00 USD: clause c8 \"VAT\" charges 10 percent tax on 20.00 USD of support",
         ],
     );
@@ -254,10 +254,10 @@ fn minima_and_shortfalls_wait_for_the_bill_that_closes() {
         {"id": "base", "mechanism": "usage_commitment", "amount": "130", "true_up": true},
     ]));
     case = case.usage(&["a ec2 box - 100"]);
-    let whole = ["true_up a least least - - 50", "fee a support support - 0.01 1", "fee a support support - - 4"];
+    let whole = ["true_up a least least - - 20", "fee a support support - 0.01 1", "fee a support support - - 4"];
     let usage = "usage a box 1 100 1 100";
-    let missing = ["true_up a base base - - 30", "shortfall a edp edp - - 200"];
-    case.check(&[usage, missing[0], whole[0], whole[1], whole[2], missing[1]]);
+    let missing = ["true_up a base base - - 30", "shortfall a edp edp - - 150"];
+    case.check(&[usage, missing[0], whole[1], whole[2], whole[0], missing[1]]);
     case.interim = true;
     case.check(&[usage, whole[1]]);
 }

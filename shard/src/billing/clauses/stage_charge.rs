@@ -47,7 +47,10 @@ impl<'a> Terms<'a> {
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
         let (overflow, minimum) = (|| overflow(clause), self.limit_of(clause).unwrap_or_default());
-        let is_always_due = fee.per == FeePer::Payer && !fee.only_if_used && !minimum.is_zero();
+        let is_always_due = fee.per == FeePer::Payer
+            && !fee.only_if_used
+            && !minimum.is_zero()
+            && clause.is_active(self.cycle, &self.hierarchy.calendar);
         let owing = if is_always_due { self.payers_in_scope(clause) } else { BTreeSet::new() };
         owing.iter().for_each(|payer| _ = Draft::index_of(payer, drafts));
         for draft in drafts.iter_mut() {

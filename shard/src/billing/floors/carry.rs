@@ -35,11 +35,12 @@ impl<'a> Terms<'a> {
         let Some(Clause { id, mechanism: Mechanism::Commitment(old), .. }) = replaced else { return Some(Money::ZERO) };
         let Some(old_year) = old.year_of(self.cycle) else { return Some(Money::ZERO) };
 
-        let spend = YearSpend::posted(id, old_year.begins, self.balances);
+        let index = Draft::any(self.payer_of(commitment.payer.as_ref()), drafts);
+        let mut spend = YearSpend::posted(id, old_year.begins, self.balances);
+        spend.add(self.unposted_true_ups(id, &mut drafts[index])?, Money::ZERO);
         // A year that would only begin now has nothing but its carry.
         let gap = if old_year.begins == self.cycle { spend.carried_in } else { old.floor(&old_year, &spend)?.gap() };
         let amount = self.round(if old.carries_surplus { gap } else { gap.max(Money::ZERO) })?;
-        let index = Draft::any(self.payer_of(commitment.payer.as_ref()), drafts);
         self.follow_earlier_cycles(clause, &mut drafts[index])?;
         drafts[index].draw(&carried_into(&clause.id, year.begins), Money::ZERO, amount)?;
         Some(amount)

@@ -85,6 +85,7 @@ impl<'a> Terms<'a> {
         let subject = self.subject(draft, item);
         self.input.rules.settles_floors_together
             && subject.sku != clause.id.as_str()
+            && (clause.days.is_empty() || clause.days.iter().any(|days| days.contains(subject.at)))
             && !clause.exclude.iter().any(|scope| scope.matches(&subject))
             && (clause.scope.names_product() && clause.holds(&subject) || coverage.can_meet(floors, self.catalogue))
     }

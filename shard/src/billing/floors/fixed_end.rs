@@ -1,12 +1,31 @@
 //! Runs the end of a bill, whose order no document can change: a floor must see all charges, and a prepayment all
 //! floors.
 
+use self::Part::{Floors, Others};
 use crate::billing::clauses::charge_names::ChargeNames;
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
 use crate::contract::floor::narrowest_first;
-use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::{FIXED_END, Stage, StageSet};
+
+/// The clauses that one of the two steps of a stage applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Floors,
+    /// Maximums, or purchases of prepayments.
+    Others,
+}
+
+const STEPS: [(Stage, Option<Part>); 8] = [
+    (Stage::Limits, Some(Others)),
+    (Stage::Fees, None),
+    (Stage::Limits, Some(Floors)),
+    (Stage::CreditsAfter, None),
+    (Stage::Shortfall, Some(Floors)),
+    (Stage::Prepayment, None),
+    (Stage::Shortfall, Some(Others)),
+    (Stage::Tax, None),
+];
 
 impl<'a> Terms<'a> {
     /// Applies all clauses of the `active` stages.
@@ -20,26 +39,14 @@ impl<'a> Terms<'a> {
             self.apply_with(*stage, drafts, names)?;
         }
 
-        let any: fn(&Clause) -> bool = |_| true;
-        let steps: [(Stage, fn(&Clause) -> bool); 8] = [
-            (Stage::Limits, |clause| matches!(clause.mechanism, Mechanism::Maximum(_))),
-            (Stage::Fees, any),
-            (Stage::Limits, |clause| matches!(clause.mechanism, Mechanism::Minimum(_))),
-            (Stage::CreditsAfter, any),
-            (Stage::Shortfall, |clause| matches!(clause.mechanism, Mechanism::Commitment(_))),
-            (Stage::Prepayment, any),
-            (Stage::Shortfall, |clause| matches!(clause.mechanism, Mechanism::Prepayment(_))),
-            (Stage::Tax, any),
-        ];
-        const MINIMUMS: usize = 2;
-        for (step, (stage, takes)) in steps.into_iter().enumerate().filter(|(_, (stage, _))| active.contains(*stage)) {
+        for (stage, takes) in STEPS.into_iter().filter(|(stage, _)| active.contains(*stage)) {
             let mut clauses = self.contract.clauses_of(stage, self.cycle);
-            clauses.retain(|clause| takes(clause));
-            if clauses.iter().all(|clause| clause.is_floor()) {
+            clauses.retain(|clause| takes.is_none_or(|part| clause.is_floor() == (part == Floors)));
+            if takes == Some(Floors) {
                 narrowest_first(&mut clauses);
             }
             clauses.into_iter().try_for_each(|clause| self.apply_clause(stage, clause, drafts, names))?;
-            if step == MINIMUMS {
+            if (stage, takes) == (Stage::Limits, Some(Floors)) {
                 self.restore_minimums(drafts)?;
             }
         }

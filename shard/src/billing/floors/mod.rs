@@ -8,3 +8,4 @@ mod minimum;
 pub(super) mod missing_usage;
 mod prepaid;
 mod shortfall;
+pub mod unposted;

@@ -84,8 +84,11 @@ impl<'a> Terms<'a> {
         let key = |kind| BalanceKey { period, ..BalanceKey::new(kind, clause.id.as_str()) };
         let (shortfall, payer) = (key(BalanceKind::Shortfall), self.payer_of(commitment.payer.as_ref()));
 
-        let is_plain = !commitment.carries() && spend.carried_in.is_zero() && !self.can_be_prepaid(clause);
         let index = Draft::any(payer, drafts);
+        let unposted = self.unposted_true_ups(&clause.id, &mut drafts[index]).ok_or_else(overflow)?;
+        spend.add(unposted, Money::ZERO);
+        let is_plain =
+            !commitment.carries() && spend.carried_in.is_zero() && unposted.is_zero() && !self.can_be_prepaid(clause);
         let posted = if is_plain {
             let later = YearSpend::posted(&clause.id, year.begins, self.drawn_later);
             spend.add(later.direct, later.marketplace);

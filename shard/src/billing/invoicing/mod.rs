@@ -13,7 +13,7 @@ pub mod one_off;
 pub(super) mod purchase_rounding;
 mod requests;
 pub(crate) mod run_documents;
-mod stated_order;
+pub(crate) mod stated_order;
 pub mod unbillable;
 pub mod void;
 

@@ -5,7 +5,6 @@ use super::choose::purchases;
 use super::cycle::post;
 use super::difference::{after, differences, further, hash_of, is_issued};
 use super::kind::{Kind, Void};
-use super::stated_order::check_stated_order;
 use crate::base::money::Money;
 use crate::base::rules::Rules;
 use crate::billing::adjustments::liability::with_liabilities;
@@ -52,9 +51,6 @@ impl RatingRun<'_> {
             Kind::Purchase => (self.purchases(&input)?, 0),
             _ => {
                 let whole = fold(&input)?;
-                if kind == Kind::Anniversary {
-                    check_stated_order(&input, &whole)?;
-                }
                 let unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
                 (differences(&input, whole, (earlier, &hash_of))?, unpriced)
             }

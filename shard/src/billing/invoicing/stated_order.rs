@@ -8,7 +8,7 @@ use crate::billing::input::{FoldError, FoldInput};
 use crate::pricing::order::{DEFAULT_ORDER, replacement};
 
 /// Holds the close of a stored contract whose own order of stages would give another total than the supported one.
-pub(super) fn check_stated_order(input: &FoldInput<'_>, bills: &[BillBody]) -> Result<(), FoldError> {
+pub(crate) fn check_stated_order(input: FoldInput<'_>) -> Result<(), FoldError> {
     let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
     let of_catalogue = Some(&input.catalogue.stages).filter(|stages| stages[..] != DEFAULT_ORDER);
     let stated = contract.and_then(|contract| contract.stages.as_ref().or(of_catalogue));
@@ -21,6 +21,6 @@ pub(super) fn check_stated_order(input: &FoldInput<'_>, bills: &[BillBody]) -> R
     let total = |bills: &[BillBody]| {
         Money(bills.iter().fold(0, |sum, bill| bill.total.0.saturating_add(sum))).in_currency(input.catalogue.currency)
     };
-    let (stated, supported) = (total(&fold(&FoldInput { rules, ..input.clone() })?), total(bills));
+    let (stated, supported) = (total(&fold(&FoldInput { rules, ..input.clone() })?), total(&fold(&input)?));
     if stated == supported { Ok(()) } else { Err(FoldError::StageOrder { stated, supported, replacement }) }
 }

@@ -40,6 +40,7 @@ pub(super) fn check_successor(
     catalogue: Option<&Catalogue>,
 ) -> Result<(), Refusal> {
     let before = governing_before(row, contract.effective);
+    check_replaced(contract)?;
     check_running_years(before.as_ref(), contract)?;
     match catalogue.filter(|_| contract.effective > row.cycles.first) {
         None => Ok(()),
@@ -48,6 +49,23 @@ pub(super) fn check_successor(
             check_subscriptions(row, before.as_ref(), contract, catalogue)
         }
     }
+}
+
+/// A renewal that is still to start needs the commitment that it replaces.
+fn check_replaced(contract: &Contract) -> Result<(), Refusal> {
+    for clause in &contract.clauses {
+        if let Mechanism::Commitment(renewal) = &clause.mechanism
+            && let Some(old) = renewal.replaces.as_ref().filter(|_| contract.effective <= renewal.starts)
+            && contract.clauses.iter().all(|other| other.id != *old)
+        {
+            return refuse(format!(
+                "clause {} cannot replace {old}, because the contract has no such commitment; correct the id, or \
+                 remove `replaces`",
+                clause.id
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// What counts by contract years goes on from version to version: a commitment that runs must, or end with a version

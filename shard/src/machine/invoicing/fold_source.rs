@@ -17,6 +17,7 @@ use crate::billing::invoicing::cycle::{BillHash, post};
 use crate::billing::invoicing::difference::after;
 use crate::billing::invoicing::kind::{Cause, Kind, Void};
 use crate::billing::invoicing::run_documents::RatingRun;
+use crate::billing::invoicing::stated_order::check_stated_order;
 use crate::billing::invoicing::top_up::top_up_invoices;
 use crate::billing::invoicing::void::credit_note;
 use crate::billing::standing::entitlements::CurrentEntitlements;
@@ -158,6 +159,9 @@ impl FoldSource {
         voided: &[BillBody],
     ) -> Result<RunDocuments, String> {
         let mut documents = RunDocuments::default();
+        if cause.is_none() {
+            check_stated_order(self.input()).map_err(|error| error.to_string())?;
+        }
         if cause == Some(&Cause::TopUp) {
             documents.bodies = self.top_up_invoices(earlier).map_err(|error| error.to_string())?;
         } else if cause.is_none_or(Cause::rates_cycle) {

@@ -1,6 +1,7 @@
 //! Tests that span several subjects of the state machine, and the test shard they share.
 
 mod charges_test;
+mod commitments_test;
 mod credit_notes_test;
 mod dependents_test;
 pub(super) mod extremes_draw;

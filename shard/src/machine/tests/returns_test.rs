@@ -503,8 +503,8 @@ fn percentages_of_a_fee_come_back_with_it() {
     // 50 were used with 5 of support; 31 come back, and the 3.10 that they had cost.
     check("", None, "20.9");
     check("", Some("10"), "30.9");
-    // Of what a prepayment had paid there was no support.
-    check(r#"{"id":"prepaid","mechanism":"prepayment","amount":"92","scope":{"service":"fees"}},"#, None, "55");
+    // The 31 go back to the prepayment, and their support, which it had not paid, comes back in money.
+    check(r#"{"id":"prepaid","mechanism":"prepayment","amount":"92","scope":{"service":"fees"}},"#, None, "51.9");
 }
 
 #[test]

@@ -6,9 +6,11 @@ use super::test_shard::{TestShard, account, cycle, rows, time};
 use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
+use crate::base::rules::MACHINE_VERSION;
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, decode, encode};
+use crate::billing::floors::unposted::settled_years;
 use crate::billing::invoicing::cycle::{BillHash, BillingRun, IssuedBill};
 use crate::billing::invoicing::kind::Cause;
 use crate::contract::changes::request::ChangeRequest;
@@ -85,7 +87,13 @@ impl TestBillStore {
             let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked).unwrap();
             return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None, None);
         }
-        let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
+        let mut source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
+        for year in source.contract.iter().flat_map(|rated| settled_years(&rated.contract, cycle, false)) {
+            let earlier = self.bodies.values().filter(|bill| (year.begins..cycle).contains(&bill.cycle));
+            earlier
+                .filter(|_| source.machine == MACHINE_VERSION)
+                .for_each(|bill| year.count(bill, &source.catalogue, &mut source.balances));
+        }
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let (cause, cycles) = (run.map(|run| run.cause), view.cycles(&root).unwrap());
         let voided: Vec<BillBody> = cycles.bills_being_voided().iter().map(|hash| self.bodies[hash].clone()).collect();

@@ -192,6 +192,8 @@ pub enum Feature {
     RecordedAdditions,
     /// A coupon's months are paid months, and a credit's months run from the day of its grant.
     GrantDurations,
+    /// A contract version can amend closed cycles, and one with a backdated clause needs that confirmation.
+    RetroactiveAmendments,
 }
 
 impl Feature {
@@ -204,8 +206,13 @@ impl Feature {
             DatedPrices | CustomerChanges | Locations | PackedCustomers | ExactIds | StrictRecordIds
             | LastCycleCheck | SellerLimits | UsageArchive | ReservedNames | LastingCorrections | ShadowBillCount
             | ProviderRules | DatedLedger => 3,
-            BackupSeries | ProducerHistory | BindingHolds | CompleteOffboarding | RecordedAdditions
-            | GrantDurations => 4,
+            BackupSeries
+            | ProducerHistory
+            | BindingHolds
+            | CompleteOffboarding
+            | RecordedAdditions
+            | GrantDurations
+            | RetroactiveAmendments => 4,
         }
     }
 }

@@ -113,7 +113,9 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         Command::CreateCustomer { document, job } | Command::PutHierarchy { document, job } => {
             check_document(document, job, DOCUMENT_BYTES_MAX)
         }
-        Command::PutContract { document, job } => check_document(document, job, CONTRACT_BYTES_MAX),
+        Command::PutContract { document, job } | Command::BackdateContract { document, job } => {
+            check_document(document, job, CONTRACT_BYTES_MAX)
+        }
         Command::AmendContract { document, .. } => check_document(document, "", CONTRACT_BYTES_MAX),
         Command::TransferAccount { transfer, .. } => check_document(&[], &transfer.job, 0),
         Command::OpenProducer { slot, .. }
@@ -164,9 +166,9 @@ impl View {
     /// Where they are applied only the beginning of it is repeated. What the machine refuses at once is left to it.
     pub fn check_contracts(&self, commands: &[Command], blobs: &dyn Blobs) -> Result<(), Refusal> {
         let documents = commands.iter().filter_map(|command| match command.unconditional() {
-            Command::PutContract { document, .. } | Command::AmendContract { document, .. } => {
-                serde_json::from_slice::<ContractDocument>(document).ok()
-            }
+            Command::PutContract { document, .. }
+            | Command::BackdateContract { document, .. }
+            | Command::AmendContract { document, .. } => serde_json::from_slice::<ContractDocument>(document).ok(),
             _ => None,
         });
         for document in documents {

@@ -122,6 +122,10 @@ impl State {
                 .with_subscription_events(roots_of_command(command).first(), |state| {
                     state.put_contract(document, job, None)
                 }),
+            Command::BackdateContract { document, job } => self
+                .with_subscription_events(roots_of_command(command).first(), |state| {
+                    state.backdate_contract(document, job)
+                }),
             Command::AmendContract { document, replaces, event } => {
                 let done = self.put_contract(document, "", Some(replaces))?;
                 if let Some(event) = event.as_deref().filter(|_| done != Done::Unchanged) {
@@ -276,6 +280,7 @@ pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
         Command::PutHierarchy { document, .. }
         | Command::CreateCustomer { document, .. }
         | Command::PutContract { document, .. }
+        | Command::BackdateContract { document, .. }
         | Command::AmendContract { document, .. } => {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()
         }

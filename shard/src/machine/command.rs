@@ -56,6 +56,9 @@ pub enum Command {
     /// The same, only while the newest version has this hash: what a caller was told about the change then holds.
     /// The feed gets `event` with the change.
     AmendContract { document: Vec<u8>, replaces: Hash, event: Option<Box<EventKind>> },
+    /// As `PutContract`, for a version that may change closed cycles. Each of them gets a correction. From machine
+    /// version 4 on.
+    BackdateContract { document: Vec<u8>, job: String },
     /// Creates plain customers, in any slots of the shard.
     Enrol(Enrolment),
     /// Changes some fields of a customer's profile.
@@ -126,8 +129,8 @@ pub enum Command {
     ExpireIds { before: Timestamp },
     /// Gives slots the invoice numbers that the metadata group has reserved for their agreed bills.
     GrantNumbers(Reservations),
-    /// Executes `PutHierarchy`, `PutContract` or `UpdateProfile` only if the customer has one of the
-    /// comma-separated [ETags](super::etags). From machine version 3 on.
+    /// Executes `PutHierarchy`, `PutContract`, `BackdateContract` or `UpdateProfile` only if the customer has one of
+    /// the comma-separated [ETags](super::etags). From machine version 3 on.
     IfMatch { root: AccountId, etags: String, command: Box<Command> },
     /// Changes a subscription or a grant. It replaces `AmendContract` from machine version 3 on.
     ChangeCustomer(Box<CustomerChange>),

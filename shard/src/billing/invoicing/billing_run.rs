@@ -258,8 +258,7 @@ impl Cycles {
         let bills = self.numbered(result.cycle, result.bills, stamp);
         self.post(result.postings);
         for cycle in self.dependents_of(&run, result.postings) {
-            self.note_late(cycle);
-            self.late.entry(cycle).or_default().due = true;
+            self.require_correction(cycle);
         }
         (self.run, _) = (None, self.unbillable.remove(&result.cycle));
         // What posts without a bill is remembered too: other cycles look at it.
@@ -317,6 +316,12 @@ impl Cycles {
     pub fn note_late(&mut self, cycle: CycleId) {
         let late = self.late.entry(cycle).or_default();
         late.records = late.records.saturating_add(1);
+    }
+
+    /// Makes a correction of a closed cycle due at once.
+    pub(crate) fn require_correction(&mut self, cycle: CycleId) {
+        self.note_late(cycle);
+        self.late.entry(cycle).or_default().due = true;
     }
 
     /// Notes a document that changed who was a member in closed cycles, from an instant on: each counts it as a late

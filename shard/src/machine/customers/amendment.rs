@@ -101,7 +101,7 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     Ok(())
 }
 
-pub(super) fn needs_upgrade() -> Refusal {
+pub(in crate::machine) fn needs_upgrade() -> Refusal {
     let detail = "this change needs every node to run this release; finish the upgrade and try again";
     Refusal::new(Reason::InvalidDocument, detail)
 }

@@ -16,12 +16,17 @@ const VERSION_BYTES: usize = 80;
 impl RootRow {
     /// Numbers a version, and puts it after those that start in the same cycle.
     pub(in crate::machine) fn add_version(&mut self, mut new: ContractVersion) {
-        new.version = self.contracts.iter().map(|known| known.version).max().unwrap_or(0) + 1;
+        new.version = self.newest_version() + 1;
         let position = self.contracts.partition_point(|known| known.effective <= new.effective);
         let is_obsolete = self.contracts[..position].last().is_some_and(|previous| {
             replaces(&new, previous) && self.billed_versions().all(|(_, number)| number != previous.version)
         });
         Arc::make_mut(&mut self.contracts).splice(position - usize::from(is_obsolete)..position, [new]);
+    }
+
+    /// The number of the version that was added last, or 0.
+    pub(in crate::machine) fn newest_version(&self) -> u32 {
+        self.contracts.iter().map(|known| known.version).max().unwrap_or(0)
     }
 
     /// The number of versions that count towards the limit.

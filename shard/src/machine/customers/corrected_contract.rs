@@ -1,4 +1,4 @@
-//! Replaces the contract of a cycle that already has bills, as part of a void.
+//! Replaces the contract of a cycle that already has bills, as part of a void or a retroactive amendment.
 
 use std::sync::Arc;
 

@@ -80,7 +80,9 @@ impl State {
 fn check(data: Option<&SlotData>, root: &AccountId, etags: &str, command: &Command) -> Result<(), Refusal> {
     let customer = data.and_then(|data| Some((data, data.roots.number_of(root)?)));
     let is_met = match command {
-        Command::PutHierarchy { job, .. } | Command::PutContract { job, .. } => match customer {
+        Command::PutHierarchy { job, .. }
+        | Command::PutContract { job, .. }
+        | Command::BackdateContract { job, .. } => match customer {
             None => matches(etags, ABSENT),
             Some((data, number)) => {
                 let row = data.roots[number].row();

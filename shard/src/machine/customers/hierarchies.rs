@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans, needs_upgrade};
 use super::catalogues::check_not_pending;
+use super::retroactive::CONFIRM_OR_VOID;
 use super::reused_ids::check_prepayment_ids;
 use super::roots::Root;
 use super::unbilled_terms::check_unbilled_terms;
@@ -236,6 +237,7 @@ impl State {
         let catalogue =
             self.newest_catalogue(&document.root).filter(|_| supports(self.machine, Feature::CustomerChanges));
         let catalogue = catalogue.and_then(|(_, version)| self.compiled.get(&version.hash)).cloned();
+        let checks_clauses = supports(self.machine, Feature::RetroactiveAmendments);
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
         // An amendment already has the grants of the version that it replaces.
@@ -260,10 +262,22 @@ impl State {
         row.hierarchy.check_before_end("the contract version", row.hierarchy.calendar.start(effective))?;
         let is_amendment = document.effective < effective;
         if is_amendment && !row.is_amendment(&document) {
-            let detail = format!(
+            let mut detail = format!(
                 "a new contract version for customer '{}' cannot take effect in {}; the earliest possible cycle is \
-                 {effective}. To correct a bill that was issued, pass the contract to 'bills void'",
+                 {effective}",
                 document.root, document.effective
+            );
+            if (row.cycles.first..row.cycles.open).contains(&document.effective) {
+                detail += &format!(". {CONFIRM_OR_VOID}");
+            }
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+        }
+        if checks_clauses && let Some((cycle, clause)) = row.backdated_clauses(&document).first() {
+            let detail = format!(
+                "clause {} of customer '{}' cannot start in {cycle}, because that cycle is closed; start it in \
+                 {effective} or later. {CONFIRM_OR_VOID}",
+                clause.id(),
+                document.root
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }

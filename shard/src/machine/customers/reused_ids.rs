@@ -1,4 +1,4 @@
-//! Rejects a prepayment that takes over the id of a fee on a bill of an open cycle. The next bill would merge the
+//! Rejects a prepayment that takes over the id of a fee on an issued bill. The cycle's next bill would merge the
 //! purchase with the reversal of that fee, and the journal would value the prepayment at their difference.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::state::RootRow;
 
 /// Checks a version that governs from `effective`.
-pub(super) fn check_prepayment_ids(
+pub(in crate::machine) fn check_prepayment_ids(
     row: &RootRow,
     contract: &Contract,
     effective: CycleId,
@@ -29,7 +29,9 @@ pub(super) fn check_prepayment_ids(
 
     let runs = row.cycles.off_cycle.iter().map(|bills| &bills.run).chain(&row.cycles.run);
     let rated = runs.filter(|run| run.cycle >= effective && run.cause.rates_cycle() && run.cause != Cause::TopUp);
-    let billed_in = BTreeMap::from_iter(rated.filter_map(|run| Some((run.inputs.contract?, run.cycle))));
+    let closed = row.cycles.cut.iter().filter(|cut| cut.cycle >= effective).map(|cut| (&*cut.inputs, cut.cycle));
+    let billed = closed.chain(rated.map(|run| (&run.inputs, run.cycle)));
+    let billed_in = BTreeMap::from_iter(billed.filter_map(|(inputs, cycle)| Some((inputs.contract?, cycle))));
     for version in row.contracts.iter().take_while(|_| !new_ids.is_empty()) {
         let Some(cycle) = billed_in.get(&(version.version, version.hash)) else { continue };
         let reused = version.compile().into_iter().flat_map(|billed| billed.clauses).find(|clause| {

@@ -45,6 +45,9 @@ pub struct ContractVersion {
     pub automatic: AutomaticBills,
     /// A call made it, so it has the negotiated terms of the version before it. From machine version 3 on.
     pub is_amendment: bool,
+    /// Set by a retroactive amendment: the closed cycles from `effective` until before this one are corrected under
+    /// this version. From machine version 4 on.
+    pub amends_until: Option<CycleId>,
 }
 
 impl ContractVersion {
@@ -59,6 +62,7 @@ impl ContractVersion {
             stages: contract.needed_stages(),
             automatic: AutomaticBills::of(contract),
             is_amendment: false,
+            amends_until: None,
         }
     }
 

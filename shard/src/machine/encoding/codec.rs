@@ -171,6 +171,7 @@ fn to_wire(command: &Command) -> wire::Command {
             periods: periods.iter().map(period_to_wire).collect(),
         }),
         Command::PutContract { document: bytes, job } => Kind::PutContract(document(bytes, job)),
+        Command::BackdateContract { document: bytes, job } => Kind::BackdateContract(document(bytes, job)),
         Command::AmendContract { document, replaces, event } => {
             let event = event.as_ref().and_then(|own| postcard::to_allocvec(own).ok()).unwrap_or_default();
             Kind::AmendContract(wire::AmendContract { document: document.clone(), replaces: replaces.to_vec(), event })
@@ -316,6 +317,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             periods: put.periods.iter().map(period_from_wire).collect(),
         },
         Kind::PutContract(put) => Command::PutContract { document: put.document, job: put.job },
+        Kind::BackdateContract(put) => Command::BackdateContract { document: put.document, job: put.job },
         Kind::AmendContract(own) => {
             let event = (!own.event.is_empty()).then(|| postcard::from_bytes(&own.event)).transpose().map_err(text)?;
             Command::AmendContract { replaces: hash(&own.replaces)?, document: own.document, event }

@@ -180,6 +180,10 @@ fn history() -> Vec<TestShard> {
     assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
     let october = store.listed("2024-10")[0].0;
     assert_eq!(store.run_for("2024-10", Cause::Void(Void::new(account("acme"), october, "address".into()))).len(), 2);
+    let clauses = CLAUSES.replace("10", "15");
+    let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"2024-10","clauses":[{clauses}]}}"#);
+    store.shard.ok(Command::BackdateContract { document: document.into_bytes(), job: String::new() });
+    assert_eq!(store.run_for("2024-10", Cause::Late).len(), 1);
     let (quantity, unit_price, tax) = ("2".parse().unwrap(), "4.5".parse().unwrap(), "0.07".parse().ok());
     let line = OneOffLine { description: "Book".into(), quantity, unit_price, service: String::new(), tax };
     store.run_for("2024-11", Cause::OneOff(OneOff::new(account("acme"), "order".into(), vec![line])));
@@ -453,6 +457,7 @@ fn kind(command: &Command) -> &'static str {
         Command::PutHierarchy { .. } => "put-hierarchy",
         Command::PutDirectory { .. } => "put-directory",
         Command::PutContract { .. } => "put-contract",
+        Command::BackdateContract { .. } => "backdate-contract",
         Command::AmendContract { .. } => "amend-contract",
         Command::Books(_) => "books",
         Command::ActivateCatalogue { .. } => "activate-catalogue",
@@ -491,7 +496,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 40;
+const KINDS: usize = 41;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -60,6 +60,7 @@ pub(in crate::machine) fn contract_to_wire(contract: &ContractVersion) -> wire_s
         document: contract.document.to_vec(),
         stages: contract.stages,
         is_amendment: contract.is_amendment,
+        amends_until: contract.amends_until.map(|until| until.ordinal()),
         automatic: u32::from(contract.automatic.purchases)
             | u32::from(contract.automatic.shortfalls) << 1
             | u32::from(contract.automatic.top_ups) << 2,
@@ -75,6 +76,7 @@ pub(in crate::machine) fn contract_from_wire(contract: &wire_state::Contract) ->
         document: contract.document.as_slice().into(),
         stages: contract.stages,
         is_amendment: contract.is_amendment,
+        amends_until: contract.amends_until.map(cycle).transpose()?,
         automatic: AutomaticBills {
             purchases: contract.automatic & 1 != 0,
             shortfalls: contract.automatic & 2 != 0,

@@ -18,7 +18,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50, 55, 56, 57, 58, 59, 60, 61"
+                33, 34, 40, 45, 50, 55, 56, 57, 58, 59, 60, 61, 62"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -106,6 +106,8 @@ pub mod command {
         ChangeHolds(Vec<u8>),
         #[prost(bytes, tag = "61")]
         Archive(Vec<u8>),
+        #[prost(message, tag = "62")]
+        BackdateContract(super::PutDocument),
     }
 }
 

@@ -375,6 +375,8 @@ pub struct Contract {
     pub automatic: u32,
     #[prost(bool, tag = "7")]
     pub is_amendment: bool,
+    #[prost(uint32, optional, tag = "8")]
+    pub amends_until: Option<u32>,
     #[prost(uint32, tag = "20")]
     pub stages: u32,
 }

@@ -15,7 +15,6 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{BillingRun, Phase};
 use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::machine::command::{Done, Effect};
-use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_state;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, FrozenCounters, LiveSlot, RootRow, SlotData, State};
@@ -129,7 +128,7 @@ impl View {
     ) -> Result<View, Refusal> {
         let mut row = self.root_row(root)?.into_owned();
         self.run_context(blobs).start(&mut row, cycle, cause)?;
-        Ok(View { recalled: Some(Root::Exception(Arc::new(row))), ..self.clone() })
+        Ok(self.with_row(row))
     }
 
     fn run_context<'a>(&'a self, blobs: &'a dyn Blobs) -> RunContext<'a> {

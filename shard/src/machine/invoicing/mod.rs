@@ -1,5 +1,6 @@
 //! Billing cycles and bill runs: when a bill is due, its inputs, and the archive of issued bills.
 
+mod amended_cycles;
 pub mod archive;
 pub mod billing_runs;
 pub mod contents;

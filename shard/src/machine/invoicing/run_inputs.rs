@@ -12,6 +12,7 @@ use crate::billing::invoicing::kind::{Cause, OneOff, Void};
 use crate::contract::document::ClauseDocument;
 use crate::contract::past_grants::GrantKey;
 use crate::machine::state::{Blobs, CatalogueVersion, RootRow, governing};
+use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::bits_of;
 
 /// The parts of a shard that a run depends on besides its customer.
@@ -77,9 +78,10 @@ impl RunContext<'_> {
 
     /// A run under the documents of its cycle.
     pub fn run(&self, row: &RootRow, cycle: CycleId, cause: Cause) -> BillingRun {
-        let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
-        let current = || row.inputs_at(cycle, (self.catalogues, &|hash| self.blobs.catalogue(hash)), self.machine);
-        let (interim, mut inputs) = (cut.is_none(), cut.unwrap_or_else(current));
+        let (interim, mut inputs) = (row.cycles.find(cycle).is_none(), self.inputs(row, cycle));
+        if cause.takes_late_usage() && !interim {
+            row.follow_amendment(cycle, &mut inputs);
+        }
 
         // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
         // current ones, or an old bill could be over-refunded for ever. A void cancels the result of the old ones.
@@ -108,6 +110,12 @@ impl RunContext<'_> {
         BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
     }
 
+    /// The inputs that a cycle in memory was last billed with since its cutoff, or else those that govern it now.
+    pub(super) fn inputs(&self, row: &RootRow, cycle: CycleId) -> Inputs {
+        let current = || row.inputs_at(cycle, (self.catalogues, &|hash| self.blobs.catalogue(hash)), self.machine);
+        row.cycles.find(cycle).map_or_else(current, |cut| Inputs::clone(&cut.inputs))
+    }
+
     /// The run of a void. Its corrected contract becomes a version in `row`.
     fn void(&self, row: &mut RootRow, cycle: CycleId, void: &Void) -> Result<BillingRun, Refusal> {
         if void.latest_catalogue && cycle >= row.cycles.open {
@@ -119,7 +127,7 @@ impl RunContext<'_> {
         }
         if let Some(json) = &void.contract {
             let before = row.clone();
-            row.correct_contract(cycle, json, &|cycle| self.blobs.catalogue(&self.version(&before, cycle)?.hash))?;
+            row.correct_contract(cycle, json, &|cycle| self.catalogue(&before, cycle))?;
             if supports(self.machine, Feature::LastingCorrections) {
                 row.correct_amendments(cycle, &before)?;
             }
@@ -156,23 +164,33 @@ impl RunContext<'_> {
             *compared.entry(key).or_insert_with(|| self.tax_terms(row, cycle, inputs) != terms)
         };
         let run = run_of(row.cycles.complete_void(cycle, (void, self.machine), &mut has_other_tax)?);
+        self.check_stages(row, cycle, &run.inputs)?;
+        Ok(run)
+    }
 
-        let offered = self.blobs.catalogue(&run.inputs.catalogue_hash).map(|own| bits_of(&own.stages));
-        if contract.zip(offered).is_some_and(|(contract, offered)| contract.stages & !offered != 0) {
+    /// The catalogue of a cycle's `inputs` must offer the stages that the contract which governs the cycle needs.
+    pub(super) fn check_stages(&self, row: &RootRow, cycle: CycleId, inputs: &Inputs) -> Result<(), Refusal> {
+        let offered = self.blobs.catalogue(&inputs.catalogue_hash).map(|own| bits_of(&own.stages));
+        if row.contract_at(cycle).zip(offered).is_some_and(|(contract, offered)| contract.stages & !offered != 0) {
             let detail = format!(
                 "the catalogue for {cycle} omits stages that the contract needs; list them in the contract's `stages`"
             );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
-        Ok(run)
+        Ok(())
     }
 
     /// The tax and currency clauses that a cycle has under some inputs.
-    fn tax_terms(&self, row: &RootRow, cycle: CycleId, inputs: &Inputs) -> Vec<ClauseDocument> {
+    pub(super) fn tax_terms(&self, row: &RootRow, cycle: CycleId, inputs: &Inputs) -> Vec<ClauseDocument> {
         let catalogue = self.blobs.catalogue(&inputs.catalogue_hash);
         let contract = row.contract_under(cycle, inputs, catalogue.as_ref().map_or(&[], |own| &own.shared));
         let clauses = contract.ok().flatten().into_iter().flat_map(|own| own.clauses);
         clauses.filter(|own| matches!(own, ClauseDocument::Tax(_) | ClauseDocument::Currency(_))).collect()
+    }
+
+    /// The catalogue version that governs a customer's cycle.
+    pub(super) fn catalogue(&self, row: &RootRow, cycle: CycleId) -> Option<Arc<Catalogue>> {
+        self.blobs.catalogue(&self.version(row, cycle)?.hash)
     }
 
     fn version(&self, row: &RootRow, cycle: CycleId) -> Option<&CatalogueVersion> {

@@ -74,6 +74,7 @@ impl RootRow {
     fn to_plain(&self, profiles: &mut Profiles) -> PlainRoot {
         let Hierarchy { root, catalogue, first, close, grace, wave, .. } = &*self.hierarchy;
         let version = self.contracts.first().filter(|own| own.effective == *first && own.version == STANDARD_VERSION);
+        let version = version.filter(|version| version.amends_until.is_none());
         let standard =
             version.and_then(|own| Some((StandardContract::of_filled(&own.document, root, *first)?, own.stages)));
         let (shared, day) = standard.as_ref().map_or((0, 1), |((_, day), _)| (1, *day));

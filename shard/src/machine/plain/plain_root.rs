@@ -244,6 +244,7 @@ impl PlainRoot {
             stages: self.profile.stages,
             automatic: AutomaticBills::default(),
             is_amendment: false,
+            amends_until: None,
         })
     }
 

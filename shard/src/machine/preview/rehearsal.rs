@@ -29,16 +29,7 @@ impl View {
     #[doc(hidden)]
     pub fn rehearse(&self, commands: &[Command], now: Timestamp, blobs: &dyn Blobs) -> Option<(usize, Refusal)> {
         let mut state = self.scratch_copy(&commands.iter().flat_map(Command::customer_slots).collect());
-        let rejection = commands.iter().enumerate().find_map(|(position, command)| {
-            // Holds only delay other changes.
-            state.pending = Default::default();
-            let entry = Entry::Commands { stamp: now, generation: 1, commands: vec![command.clone()] };
-            let refusal = match state.apply_decoded(state.index + 1, &entry, blobs) {
-                Ok(result) => first_refusal(&result.outcome)?,
-                Err(halt) => Refusal::new(Reason::CatalogueChanging, halt.to_string()),
-            };
-            Some((position, refusal))
-        });
+        let rejection = state.rehearse(commands.iter(), now, blobs);
 
         // This comes last, because the same job may bring the contracts that resolve a conflict.
         rejection.or_else(|| {
@@ -69,6 +60,27 @@ impl View {
             state.slots[usize::from(data.slot.0)] = Some(Box::new(LiveSlot::with_index(index, copy)));
         }
         state
+    }
+}
+
+impl State {
+    /// Applies commands to a scratch copy until one is rejected.
+    pub(super) fn rehearse<'c>(
+        &mut self,
+        commands: impl Iterator<Item = &'c Command>,
+        now: Timestamp,
+        blobs: &dyn Blobs,
+    ) -> Option<(usize, Refusal)> {
+        commands.enumerate().find_map(|(position, command)| {
+            // Holds only delay other changes.
+            self.pending = Default::default();
+            let entry = Entry::Commands { stamp: now, generation: 1, commands: vec![command.clone()] };
+            let refusal = match self.apply_decoded(self.index + 1, &entry, blobs) {
+                Ok(result) => first_refusal(&result.outcome)?,
+                Err(halt) => Refusal::new(Reason::CatalogueChanging, halt.to_string()),
+            };
+            Some((position, refusal))
+        })
     }
 }
 

@@ -364,6 +364,9 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
             let periods = (0..draw.below(3)).map(|_| Period { from: draw.time(now), until: draw.time(now) }).collect();
             Command::PutDirectory { account: account(&draw.name()), root, periods }
         }
+        4 if draw.one_in(3) => {
+            Command::BackdateContract { document: written(draw, |draw| contract(draw, now)), job: draw.job() }
+        }
         4 => Command::PutContract { document: written(draw, |draw| contract(draw, now)), job: draw.job() },
         5 => {
             let catalogue = catalogues().swap_remove(draw.below(4));

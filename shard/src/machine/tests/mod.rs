@@ -1,5 +1,6 @@
 //! Tests that span several subjects of the state machine, and the test shard they share.
 
+mod amendments_test;
 mod charges_test;
 mod credit_notes_test;
 mod dependents_test;

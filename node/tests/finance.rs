@@ -63,6 +63,11 @@ fn simultaneous_changes_are_kept_and_previews_match() {
 }
 
 #[test]
+fn retroactive_amendments_bill_the_difference() {
+    run("test_amendments");
+}
+
+#[test]
 fn a_token_for_one_customer_leaves_the_others_alone() {
     run("test_restricted_tokens");
 }

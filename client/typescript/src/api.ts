@@ -1249,6 +1249,22 @@ export interface JobStep {
   document?: number;
 }
 
+/** The difference that a retroactive amendment makes to one payer's bills for a closed billing cycle. */
+export interface Correction {
+  /** The ID of the customer. */
+  customer: string;
+  /** The ID of the payer. */
+  payer: string;
+  /** The billing cycle, such as `2024-09`. */
+  cycle: string;
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** Decimal amount due, including tax and any late usage of the cycle that has no bill yet. Negative for a credit. */
+  payable: Decimal;
+  /** The IDs of the contract clauses that the correction's lines name. */
+  clauses: Array<string>;
+}
+
 /** The status of a job. */
 export interface JobReply {
   /** The state of the job: `running`, `done` or `refused`. */
@@ -1259,6 +1275,12 @@ export interface JobReply {
   job: string;
   /** Effects of the documents that you might not intend, such as a new price for usage that is already counted. */
   warnings: Array<string>;
+  /**
+   * The corrections that the retroactive amendments of this request issue, as computed just before it was
+   * applied. If the job was rejected because `retroactive` was not set, these are the corrections that it would
+   * issue.
+   */
+  corrections: Array<Correction>;
 }
 
 /** A page of the payers that the documents apply to. */
@@ -1534,6 +1556,8 @@ export interface ShowCatalogueReply {
 export interface CheckReply {
   /** Effects of the documents that you might not intend. */
   warnings: Array<string>;
+  /** The corrections that retroactive amendments would issue, each customer's oldest cycle first. */
+  corrections: Array<Correction>;
 }
 
 /** One tier of a price. */
@@ -4107,6 +4131,11 @@ export class Api {
   async documentsApplyText(documents: Documents, options: {
     /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
     job?: string;
+    /**
+     * If true, a contract may change closed billing cycles. Their bills stay valid, and each cycle gets a
+     * correction for the difference. If false, such a contract is rejected, and the error lists the corrections.
+     */
+    retroactive?: boolean;
   } = {}): Promise<JobReply> {
     return this.#call({ verb: "POST", path: path`/v1/documents`, body: documents, mediaType: "application/json", query: options });
   }
@@ -4149,6 +4178,11 @@ export class Api {
   async documentsPutContract(customer: string | number, documents: Documents, options: {
     /** The job's ID, which serves as an idempotency key. Requests with the same ID refer to the same job. */
     job?: string;
+    /**
+     * If true, a contract may change closed billing cycles. Their bills stay valid, and each cycle gets a
+     * correction for the difference. If false, such a contract is rejected, and the error lists the corrections.
+     */
+    retroactive?: boolean;
   } = {}): Promise<JobReply> {
     return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/contract`, body: documents, mediaType: "application/json", query: options });
   }
@@ -4311,8 +4345,11 @@ export class Api {
    * Runs every check that applying JSON or YAML documents would run, and returns the same error. Nothing is
    * applied. Roles: billing.
    */
-  async changesCheckText(documents: Documents): Promise<CheckReply> {
-    return this.#call({ verb: "POST", path: path`/v1/documents/check`, body: documents, mediaType: "application/json" });
+  async changesCheckText(documents: Documents, options: {
+    /** If true, contracts are checked as retroactive amendments, and the response lists their corrections. */
+    retroactive?: boolean;
+  } = {}): Promise<CheckReply> {
+    return this.#call({ verb: "POST", path: path`/v1/documents/check`, body: documents, mediaType: "application/json", query: options });
   }
 
   /**

@@ -102,7 +102,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let source = format!("move of {account}");
     let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source, ..Default::default() };
     if arguments.plan {
-        client.check_documents(proto::CheckRequest { documents: vec![document] }).await?;
+        client.check_documents(proto::CheckRequest { documents: vec![document], retroactive: false }).await?;
         show(&moved, out);
         out.say("nothing was changed; use --apply to move the account");
         return Ok(Exit::Differences);

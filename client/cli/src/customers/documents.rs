@@ -12,6 +12,7 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_sdk::source::finding::{Finding, FindingRow};
+use reckoner_shard::base::refusal::Reason;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -109,6 +110,19 @@ pub(super) struct ApplyReport {
     state: String,
     steps: Vec<StepRow>,
     warnings: Vec<String>,
+    /// Of retroactive amendments: those that are issued, or that `--retroactive` would issue.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    corrections: Vec<CorrectionRow>,
+}
+
+#[derive(Serialize)]
+struct CorrectionRow {
+    customer: String,
+    payer: String,
+    cycle: String,
+    payable: String,
+    currency: String,
+    clauses: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -144,22 +158,31 @@ pub(super) fn rank_of(document: &Document) -> u8 {
 }
 
 /// Applies catalogues, hierarchies and contracts in this order, and waits for the job.
-pub(super) async fn apply_documents(folder: Folder, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+pub(super) async fn apply_documents(
+    folder: Folder,
+    retroactive: bool,
+    globals: &Globals,
+    out: &Out,
+) -> Result<Exit, Error> {
     let Folder { mut documents, findings, .. } = folder;
     counterparts::complete(&mut documents.clone(), &findings, &globals.connect().await?, out).await?;
     documents.sort_by_key(|placed| rank_of(&placed.document));
-    let applied = submit(&documents, globals).await?;
+    let applied = submit(&documents, retroactive, globals).await?;
     applied.show(out);
     Ok(applied.ended(globals, out))
 }
 
 /// Applies checked documents and waits until they are: as one job, or where they are many as one after the other, until
 /// one is not done.
-pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> Result<ApplyReport, Error> {
+pub(super) async fn submit(
+    documents: &[SourceDocument],
+    retroactive: bool,
+    globals: &Globals,
+) -> Result<ApplyReport, Error> {
     let client = globals.connect().await?;
     let (mut all, mut sent): (Option<ApplyReport>, _) = (None, 0);
     for some in jobs_of(documents) {
-        let mut report = submit_job(some, &client, globals).await.inspect_err(|_| {
+        let mut report = submit_job(some, retroactive, &client, globals).await.inspect_err(|_| {
             if sent > 0 {
                 Out::new(globals.output).warn(&format!("earlier jobs have applied {}", count(sent, "document")));
             }
@@ -168,6 +191,7 @@ pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> R
         if let Some(earlier) = all {
             report.steps.splice(..0, earlier.steps);
             report.warnings.splice(..0, earlier.warnings);
+            report.corrections.splice(..0, earlier.corrections);
         }
         let is_done = report.is_done();
         if !is_done && sent < documents.len() {
@@ -193,13 +217,39 @@ pub(super) fn wire<'d>(documents: impl IntoIterator<Item = &'d SourceDocument>) 
     documents.into_iter().map(SourceDocument::wire).collect()
 }
 
-async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
+async fn submit_job(
+    documents: &[SourceDocument],
+    retroactive: bool,
+    client: &Client,
+    globals: &Globals,
+) -> Result<ApplyReport, Error> {
     let (job, wait_ms) = (uuid::Uuid::now_v7().to_string(), JOB_WAIT.as_millis() as u32);
-    let first = client.submit(proto::SubmitRequest { job: job.clone(), documents: wire(documents), wait_ms }).await?;
+    let request = proto::SubmitRequest { job: job.clone(), documents: wire(documents), wait_ms, retroactive };
+    let first = client.submit(request.clone()).await?;
     let reply = wait(client, &job, Duration::from_secs(globals.timeout)).await?;
-    // Only the first reply also says what the documents keep.
-    let reply = proto::JobReply { warnings: first.warnings, ..reply };
+
+    // Only the reply to the request also says what the documents keep, and previews a rejected amendment.
+    let mut reply = match reply.state.as_str() {
+        "refused" if first.state == "running" => client.submit(request).await?,
+        "refused" => first,
+        _ => proto::JobReply { warnings: first.warnings, corrections: first.corrections, ..reply },
+    };
+    if reply.state == "done"
+        && let Err(error) = await_corrections(&reply.corrections, client).await
+    {
+        reply.warnings.push(format!("the remaining corrections are issued in the background: {error}"));
+    }
     Ok(ApplyReport::new(job, &reply, documents))
+}
+
+/// The cluster issues corrections by itself. Asking for a cycle's bills waits for them, and issues nothing twice.
+async fn await_corrections(corrections: &[proto::Correction], client: &Client) -> Result<(), Error> {
+    for correction in corrections {
+        if let (Ok(customer), Ok(cycle)) = (correction.customer.parse(), correction.cycle.parse()) {
+            client.issue(&customer, cycle).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits for a job's end, or as long as is said: how far it is by then.
@@ -229,7 +279,12 @@ impl ApplyReport {
             shard: step.shard,
             file: step.document.and_then(|at| documents.get(at as usize)).map(|placed| placed.source.name.clone()),
         });
-        ApplyReport { job, state: reply.state.clone(), steps: steps.collect(), warnings: reply.warnings.clone() }
+        let corrections = reply.corrections.iter().cloned().map(|correction| {
+            let proto::Correction { customer, payer, cycle, currency, payable, clauses } = correction;
+            CorrectionRow { customer, payer, cycle, payable, currency, clauses }
+        });
+        let (state, warnings) = (reply.state.clone(), reply.warnings.clone());
+        ApplyReport { job, state, steps: steps.collect(), warnings, corrections: corrections.collect() }
     }
 
     pub(super) fn show(&self, out: &Out) {
@@ -253,10 +308,26 @@ impl ApplyReport {
         let mut rows: Vec<Vec<String>> = rows.collect();
         rows.dedup();
         out.table(&["step", "state", "detail"], &[], rows);
+        self.list_corrections(out);
+    }
+
+    pub(super) fn list_corrections(&self, out: &Out) {
+        let rows = self.corrections.iter().map(|CorrectionRow { payer, cycle, payable, currency, clauses, .. }| {
+            vec![payer.clone(), cycle.clone(), payable.clone(), currency.clone(), clauses.join(", ")]
+        });
+        if !self.corrections.is_empty() {
+            out.table(&["payer", "cycle", "correction", "", "clauses"], &[2], rows.collect());
+        }
     }
 
     pub(super) fn is_done(&self) -> bool {
         self.state == "done"
+    }
+
+    /// Whether a contract was rejected only because `--retroactive` is missing.
+    fn is_preview(&self) -> bool {
+        let is_too_early = |step: &StepRow| step.reason == Some(Reason::EffectiveTooEarly.code());
+        !self.corrections.is_empty() && self.steps.iter().any(is_too_early)
     }
 
     pub(super) fn warn(&self, out: &Out) {
@@ -267,6 +338,10 @@ impl ApplyReport {
     pub(crate) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
         self.warn(out);
         match self.state.as_str() {
+            "done" if !self.corrections.is_empty() => {
+                out.next(&format!("reckoner bills list --customer {}", shell_word(&self.corrections[0].customer)));
+                Exit::Ok
+            }
             "done" => {
                 out.next("reckoner usage push -f usage.jsonl\n      or, to list the customers: reckoner accounts list");
                 Exit::Ok
@@ -277,6 +352,10 @@ impl ApplyReport {
                     globals.timeout
                 ));
                 Exit::Unavailable
+            }
+            _ if self.is_preview() => {
+                out.next("this is a preview; to issue these corrections, apply the files again with --retroactive");
+                Exit::Failed
             }
             _ if self.steps.iter().all(|step| step.state != "done" || step.shard.is_none()) => {
                 out.next("nothing was applied; fix the rejected documents and apply the files again");

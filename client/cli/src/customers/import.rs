@@ -125,7 +125,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
     }
     let refused = built.count(Treatment::Refused);
     let applied = match arguments.apply && refused == 0 && !empty {
-        true => Some(submit(&read_source(&written(arguments, yaml)).0, globals).await?),
+        true => Some(submit(&read_source(&written(arguments, yaml)).0, false, globals).await?),
         false => None,
     };
 

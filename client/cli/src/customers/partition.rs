@@ -32,6 +32,10 @@ pub struct ApplyArguments {
     /// written once, to a file that only you can read
     #[arg(long, value_name = "DIR")]
     secrets_to: Option<PathBuf>,
+    /// Let contracts change closed billing cycles. Issued bills stay valid, and each cycle gets a correction for the
+    /// difference. Without this flag, the corrections are only shown, and nothing is applied
+    #[arg(long)]
+    retroactive: bool,
 }
 
 /// What `apply -o json` prints for a partition.
@@ -52,6 +56,7 @@ struct PartitionReport {
 struct Build<'a> {
     partition: &'a PartitionDocument,
     secrets: Option<&'a Path>,
+    retroactive: bool,
     globals: &'a Globals,
     out: &'a Out,
     report: PartitionReport,
@@ -60,9 +65,12 @@ struct Build<'a> {
 /// Runs `apply`. Exits with 2 if a partition still differs from its document.
 pub async fn apply(arguments: &ApplyArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let mut folder = read_valid(&arguments.files, out)?;
-    let Some(partition) = &folder.partition.take() else { return apply_documents(folder, globals, out).await };
+    let retroactive = arguments.retroactive;
+    let Some(partition) = &folder.partition.take() else {
+        return apply_documents(folder, retroactive, globals, out).await;
+    };
     let report = PartitionReport { partition: partition.name.clone(), ..PartitionReport::default() };
-    let mut build = Build { partition, secrets: arguments.secrets_to.as_deref(), globals, out, report };
+    let mut build = Build { partition, secrets: arguments.secrets_to.as_deref(), retroactive, globals, out, report };
     let exit = build.run(folder).await;
 
     let report = &build.report;
@@ -152,9 +160,12 @@ impl Build<'_> {
         if missing.is_empty() {
             return Ok(Exit::Ok);
         }
-        let applied = self.report.documents.insert(submit(&missing, self.globals).await?);
+        let applied = self.report.documents.insert(submit(&missing, self.retroactive, self.globals).await?);
         if applied.is_done() {
             applied.warn(self.out);
+            if !self.out.is_json() {
+                applied.list_corrections(self.out);
+            }
             self.out.line(&format!("applied {}", count(missing.len(), "document")));
             return Ok(Exit::Ok);
         }

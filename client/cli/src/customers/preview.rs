@@ -26,7 +26,9 @@ pub(super) async fn check(documents: &[SourceDocument], client: &Client) -> Resu
     }
     let mut warnings = BTreeSet::new();
     for request in requests.into_iter().filter(|request| !request.is_empty()) {
-        warnings.extend(client.check_documents(CheckRequest { documents: wire(request) }).await?.warnings);
+        warnings.extend(
+            client.check_documents(CheckRequest { documents: wire(request), retroactive: false }).await?.warnings,
+        );
     }
     Ok(warnings)
 }
@@ -40,7 +42,7 @@ pub(super) async fn merged_catalogues(
     if catalogues.is_empty() {
         return Ok(None);
     }
-    match client.check_documents(CheckRequest { documents: catalogues }).await {
+    match client.check_documents(CheckRequest { documents: catalogues, retroactive: false }).await {
         Ok(reply) => Ok(reply.catalogues.iter().map(|json| CatalogueDocument::from_json(json).ok()).collect()),
         Err(Error::Refused { .. }) => Ok(None),
         Err(error) => Err(error),

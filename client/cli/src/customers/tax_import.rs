@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: ImportTaxArguments, globals: &Globals, out: &
     let (states, codes) = (table.states.len(), table.states.values().map(|areas| areas.len()).sum::<usize>());
     out.say(&format!("read {} in {}", count(codes, "postal code"), count(states, "state")));
     if arguments.apply {
-        return apply_documents(Folder { documents, partition: None, findings }, globals, out).await;
+        return apply_documents(Folder { documents, partition: None, findings }, false, globals, out).await;
     }
     if out.is_json() {
         out.json(&json!({ "postal_codes": codes, "states": states, "out": file }));

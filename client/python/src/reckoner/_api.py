@@ -845,6 +845,18 @@ class JobStep:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Correction:
+    """The difference that a retroactive amendment makes to one payer's bills for a closed billing cycle."""
+
+    customer: str
+    payer: str
+    cycle: str
+    currency: str
+    payable: Decimal
+    clauses: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
 class JobReply:
     """The status of a job."""
 
@@ -852,6 +864,7 @@ class JobReply:
     steps: list[JobStep]
     job: str
     warnings: list[str]
+    corrections: list[Correction]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1060,6 +1073,7 @@ class CheckReply:
     """The result of a check that passed."""
 
     warnings: list[str]
+    corrections: list[Correction]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2501,9 +2515,9 @@ class Api:
         response lists the data that remains. Roles: billing."""
         return decode(RemovalReply, self._call("POST", "/v1/customers/{customer}/erase", {"customer": customer}, {}, {}))
 
-    def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
+    def documents_apply_text(self, document: dict | list | str, *, job: str | None = None, retroactive: bool | None = None) -> JobReply:
         """Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing."""
-        return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job}, document, "application/json"))
+        return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job, "retroactive": retroactive}, document, "application/json"))
 
     def documents_effect(self, document: dict | list | str, *, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> EffectReply:
         """Previews how documents would change customers' bills, using their actual usage in a billing cycle. The
@@ -2518,10 +2532,10 @@ class Api:
         """Retrieves the document of a catalogue version. Roles: reader, billing, auditor."""
         return decode(ShowCatalogueReply, self._call("GET", "/v1/catalogues/{name}", {"name": name}, {"version": version}))
 
-    def documents_put_contract(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> JobReply:
+    def documents_put_contract(self, customer: str | int, document: dict | list | str, *, job: str | None = None, retroactive: bool | None = None) -> JobReply:
         """Applies a new version of a customer's contract. The document can omit `kind` and `customer`. Roles:
         billing."""
-        return decode(JobReply, self._call("PUT", "/v1/customers/{customer}/contract", {"customer": customer}, {"job": job}, document, "application/json"))
+        return decode(JobReply, self._call("PUT", "/v1/customers/{customer}/contract", {"customer": customer}, {"job": job, "retroactive": retroactive}, document, "application/json"))
 
     def documents_sign_up(self, document: dict | list | str, *, job: str | None = None) -> SignUpReply:
         """Creates or updates up to 1,000 customers. Send one JSON object per line, with the same fields as for a single
@@ -2585,10 +2599,10 @@ class Api:
         """Iterates over the `versions` of all pages of `documents_list_catalogue_versions`."""
         return paginate(lambda token: self.documents_list_catalogue_versions(name, page_size=page_size, page_token=token), "versions")
 
-    def changes_check_text(self, document: dict | list | str) -> CheckReply:
+    def changes_check_text(self, document: dict | list | str, *, retroactive: bool | None = None) -> CheckReply:
         """Runs every check that applying JSON or YAML documents would run, and returns the same error. Nothing is
         applied. Roles: billing."""
-        return decode(CheckReply, self._call("POST", "/v1/documents/check", {}, {}, document, "application/json"))
+        return decode(CheckReply, self._call("POST", "/v1/documents/check", {}, {"retroactive": retroactive}, document, "application/json"))
 
     def changes_set_price(self, name: str | int, *, sku: str | None = None, from_: str | None = None, rate: Decimal | None = None, tiers: list[dict] | None = None, dry_run: bool | None = None, job: str | None = None) -> JobReply:
         """Changes one price from a day or from a billing cycle. Scheduled catalogue versions get the new price too,

@@ -58,6 +58,8 @@ pub struct ParsedDocument {
     pub hash: Hash,
     /// Of a catalogue version: the prices that calls have set, as JSON.
     pub price_changes: Bytes,
+    /// Of a contract: it may change closed cycles.
+    pub retroactive: bool,
 }
 
 impl ParsedDocument {
@@ -131,7 +133,8 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let hash = *blake3::hash(&bytes).as_bytes();
-        parsed.push(ParsedDocument { position, source, content, bytes, hash, price_changes: Bytes::new() });
+        let (price_changes, retroactive) = Default::default();
+        parsed.push(ParsedDocument { position, source, content, bytes, hash, price_changes, retroactive });
     }
     parsed.sort_by_key(|document| (document.rank(), document.position));
     Ok(parsed)
@@ -345,6 +348,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
         hash: Bytes::copy_from_slice(&document.hash),
         position: document.position as u32,
         price_changes: document.price_changes.clone(),
+        retroactive: document.retroactive,
     });
 
     // Every document is staged first; its kind decides which steps follow, and on which shards.

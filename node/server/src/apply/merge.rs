@@ -14,6 +14,7 @@ use reckoner_sdk::source::stated_keys::StatedKeys;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_plan::PlanDocument;
 use reckoner_shard::pricing::shared_terms::SharedTerms;
@@ -147,12 +148,13 @@ pub(crate) async fn complete_customers(
         let (mut versions, etag) = read.map_err(ApiError::of_client)?;
         of_customer.sort_by_key(|(content, ..)| content.effective());
         let (stored, last, mut is_merged) = (versions.contracts.clone(), of_customer.len() - 1, false);
+        let backdated = backdated_clauses(of_customer.iter().map(|(content, ..)| content));
         for (at, (content, keys, document)) in of_customer.iter_mut().enumerate() {
             if versions.complete(content, keys, &mut notes) {
                 (document.json, is_merged) = (content.canonical().into(), true);
             }
             // A folder has a contract with all its amendments, and can be applied again.
-            if at < last && matches!(content, Typed::Contract(contract) if repeats_replaced(contract, &stored)) {
+            if at < last && matches!(content, Typed::Contract(contract) if is_repeated(contract, &stored, &backdated)) {
                 repeated.insert(document.position);
             }
         }
@@ -164,6 +166,30 @@ pub(crate) async fn complete_customers(
     }
     documents.retain(|document| !repeated.contains(&document.position));
     Ok(notes)
+}
+
+/// The ids of the clauses that start before their contract version, each with that version's first cycle.
+fn backdated_clauses<'d>(documents: impl Iterator<Item = &'d Typed>) -> Vec<(CycleId, String)> {
+    let mut backdated = Vec::new();
+    for document in documents {
+        let Typed::Contract(contract) = document else { continue };
+        let headings = contract.clauses.iter().map(ClauseDocument::heading);
+        let early = headings.filter(|clause| clause.effective.is_some_and(|start| start.first() < contract.effective));
+        backdated.extend(early.map(|clause| (contract.effective, clause.id.to_owned())));
+    }
+    backdated
+}
+
+/// Whether a contract only repeats a replaced version. A retroactive amendment has copied the `backdated` clauses of
+/// later versions into that one, and applying the same files again must not take them out.
+fn is_repeated(contract: &ContractDocument, stored: &[ContractDocument], backdated: &[(CycleId, String)]) -> bool {
+    let is_copy = |clause: &ClauseDocument| {
+        backdated.iter().any(|(version, id)| *version > contract.effective && id == clause.id())
+            && contract.clauses.iter().all(|listed| listed.id() != clause.id())
+    };
+    let mut stored = stored.to_vec();
+    stored.iter_mut().for_each(|version| version.clauses.retain(|clause| !is_copy(clause)));
+    repeats_replaced(contract, &stored)
 }
 
 /// Edits a catalogue's versions from the cycle before `from`, and returns those that changed, by first cycle. If none
@@ -208,7 +234,7 @@ pub(crate) async fn edit(
         let document = |version: &CatalogueDocument| {
             let (kind, json) = ("Catalogue".to_owned(), version.canonical().into());
             let (source, etags, price_changes) = (source.clone(), etags.clone(), version.price_changes_json().into());
-            (version.effective, JobDocument { kind, json, source, position: 0, etags, price_changes })
+            (version.effective, JobDocument { kind, json, source, etags, price_changes, ..JobDocument::default() })
         };
         Ok(changed.into_iter().map(document).collect())
     })

@@ -3,6 +3,7 @@
 mod catalogue_check;
 mod catalogue_versions;
 mod checking;
+mod corrections;
 pub mod job;
 pub(crate) mod merge;
 pub(crate) mod opening;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_sdk::proto::Document;
+use reckoner_sdk::proto::{CheckReply, Correction, Document};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags;
 use tokio::time::timeout;
@@ -59,7 +59,8 @@ impl Draft {
         let mut documents = job::parse(sent.iter().map(JobDocument::to_public).collect())?;
         let etags = documents.iter().map(|document| sent[document.position].etags.clone()).collect();
         for document in &mut documents {
-            let JobDocument { position, price_changes, .. } = &sent[document.position];
+            let JobDocument { position, price_changes, retroactive, .. } = &sent[document.position];
+            document.retroactive = *retroactive;
             (document.position, document.price_changes) = (*position as usize, price_changes.clone());
         }
         Ok(Draft { documents, etags })
@@ -100,13 +101,13 @@ pub(crate) async fn open(context: &Arc<Context>, request: OpenJobRequest) -> Res
         let is_rehearsed =
             draft.could_stop_halfway() && !may_be_partial && context.injected_bug != Some(InjectedBug::HoldsKept);
         match check(context, &mut job, &draft, is_rehearsed).await? {
-            Some((_, refusal)) if refusal.reason == Reason::PreconditionFailed => return Err(refusal.into()),
-            Some((at, Refusal { reason, detail })) => {
+            Err((_, refusal)) if refusal.reason == Reason::PreconditionFailed => return Err(refusal.into()),
+            Err((at, Refusal { reason, detail })) => {
                 let step = &mut job.steps[at];
                 (step.state, step.refusal, step.detail) = (StepState::Refused as i32, reason.number().into(), detail);
                 job.done = at as u32;
             }
-            None => drop(context.job_queue.running.lock().insert(id.clone(), ticket.subjects.clone())),
+            Ok(_) => drop(context.job_queue.running.lock().insert(id.clone(), ticket.subjects.clone())),
         }
     }
 
@@ -120,24 +121,25 @@ pub(crate) async fn open(context: &Arc<Context>, request: OpenJobRequest) -> Res
     Reason::from_number(outcome.refusal as u8).map_or(Ok(()), |reason| Err(Refusal::new(reason, outcome.detail).into()))
 }
 
-/// Returns the warnings that a job with these documents would have, or its rejection.
-pub(crate) async fn preview(context: &Arc<Context>, documents: &[JobDocument]) -> Result<Vec<String>, ApiError> {
+/// Returns the warnings and corrections that a job with these documents would have, or its rejection.
+pub(crate) async fn preview(context: &Arc<Context>, documents: &[JobDocument]) -> Result<CheckReply, ApiError> {
     let draft = Draft::parse(documents)?;
     calls::latest_map(context).await?;
     let mut job = job::plan("", &draft.documents, &shard_client::map(context)?);
     match check(context, &mut job, &draft, true).await? {
-        Some((_, refusal)) => Err(refusal.into()),
-        None => Ok(job.warnings),
+        Err((_, refusal)) => Err(refusal.into()),
+        Ok(corrections) => Ok(CheckReply { warnings: job.warnings, corrections, ..CheckReply::default() }),
     }
 }
 
-/// Runs all checks, and gives the job its conditions and warnings. Returns the first step that would be rejected.
+/// Runs all checks, and gives the job its conditions and warnings. Returns the corrections that the rehearsal has
+/// found, or the first step that would be rejected.
 async fn check(
     context: &Arc<Context>,
     job: &mut JobRow,
     Draft { documents, etags }: &Draft,
     is_rehearsed: bool,
-) -> Result<Option<(usize, Refusal)>, ApiError> {
+) -> Result<Result<Vec<Correction>, (usize, Refusal)>, ApiError> {
     let (before, mut after) = (CatalogueVersions::registered(context), CatalogueVersions::registered(context));
     for (document, etags) in documents.iter().zip(etags).filter(|(_, etags)| !etags.is_empty()) {
         if let Content::Catalogue(catalogue) = &document.content
@@ -152,32 +154,34 @@ async fn check(
         step.etags.clone_from(&etags[step.document as usize]);
     }
     if let Some(outdated) = rehearsal::check_conditions(context, job, documents).await? {
-        return Ok(Some(outdated));
+        return Ok(Err(outdated));
     }
     let versions = job::check_against(context, documents, &mut after).await?;
     for step in job.steps.iter_mut().filter(|step| step.kind() == StepKind::Register) {
         step.version = versions[step.document as usize].number;
     }
-    let Rehearsal { rejection, repriced, kept_in_shadow } =
+    let Rehearsal { rejection, repriced, kept_in_shadow, amendments } =
         if is_rehearsed { rehearsal::run(context, job, documents, &versions).await? } else { Rehearsal::default() };
-    if rejection.is_some() {
-        return Ok(rejection);
+    if let Some(rejection) = rejection {
+        return Ok(Err(rejection));
     }
 
     let mut warnings = price_warnings::of_repriced(&repriced);
     warnings.extend(price_warnings::of_cut_over(kept_in_shadow));
+    warnings.extend(amendments.warnings);
     for version in versions.iter().map(|version| &version.catalogue).filter(|version| after.is_added(version)) {
         let Some(base) = before.at(version.name.as_str(), version.effective).await? else { continue };
         if let Some(Err(refusal)) =
             after.after(version).await?.map(|next| catalogue_check::check_next(&base, version, &next))
         {
-            return Ok(job.steps.iter().position(|step| step.kind() == StepKind::Hold).map(|at| (at, refusal)));
+            let hold = job.steps.iter().position(|step| step.kind() == StepKind::Hold);
+            return Ok(Err((hold.expect("a job with a catalogue has a hold"), refusal)));
         }
         warnings.extend(price_warnings::of_version(context, (&base, version), &after).await?);
     }
     warnings.dedup();
     job.warnings = warnings;
-    Ok(None)
+    Ok(Ok(amendments.corrections))
 }
 
 /// Stores the documents of registered catalogue versions again, because applying a file repairs a lost one.

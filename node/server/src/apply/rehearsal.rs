@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use prost::Message as _;
+use reckoner_sdk::proto::CheckReply;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -20,6 +22,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::catalogue_versions::NewVersion;
 use super::checking::on_worker;
+use super::corrections::ShardScript;
 use super::job::{Content, ParsedDocument};
 use super::step::{self, StepResult};
 use crate::base::error::ApiError;
@@ -40,6 +43,8 @@ pub(super) struct Rehearsal {
     pub rejection: Option<(usize, Refusal)>,
     pub repriced: Vec<RepricedUsage>,
     pub kept_in_shadow: Vec<String>,
+    /// The corrections and warnings of retroactive amendments.
+    pub amendments: CheckReply,
 }
 
 /// `versions` are the catalogues at the front of `documents`.
@@ -89,10 +94,11 @@ async fn ask_shards(
     });
 
     let (mut repriced, mut rejections) = (Vec::new(), BTreeMap::<usize, Vec<Refusal>>::new());
-    let mut kept_in_shadow = Vec::new();
+    let (mut kept_in_shadow, mut amendments) = (Vec::new(), CheckReply::default());
     for (steps, reply) in try_join_all(calls).await? {
         repriced.extend(reply.repriced);
         kept_in_shadow.extend(reply.kept_in_shadow);
+        amendments.merge(reply.amendments).map_err(|error| ApiError::unavailable(error.to_string()))?;
         let Some(reason) = Reason::from_number(reply.reason as u8) else { continue };
         let refusal = Refusal::new(reason, reply.detail);
         if let StepResult::Later(why) = StepResult::from(ApiError::from(refusal.clone())) {
@@ -101,7 +107,7 @@ async fn ask_shards(
         rejections.entry(steps[reply.command as usize]).or_default().push(refusal);
     }
     let rejection = rejections.pop_first().and_then(|(at, refusals)| Some((at, step::joined(&refusals)?)));
-    Ok(Rehearsal { rejection, repriced, kept_in_shadow })
+    Ok(Rehearsal { rejection, repriced, kept_in_shadow, amendments })
 }
 
 /// The account directory is left out, because `job::check` has asked it.
@@ -175,20 +181,37 @@ async fn here(
     blobs::catalogues_of(context, &view).await;
 
     let now = shard.reading().map_or(view.stamp, |reading| reading.now);
-    let catalogues = WithProposed { stored: context.catalogues.clone(), proposed };
-    on_worker(context, move || {
+    let catalogues = Arc::new(WithProposed { stored: context.catalogues.clone(), proposed });
+    let script = ShardScript { view: view.clone(), commands: commands.into(), catalogues: catalogues.clone(), now };
+    let commands = script.commands.clone();
+    let reply = on_worker(context, move || {
         let rejection = match only_conditions {
             true => {
                 commands.iter().enumerate().find_map(|(at, command)| Some((at, view.check_if_match(command).err()?)))
             }
-            false => view.rehearse(&commands, now, &catalogues),
+            false => view.rehearse(&commands, now, catalogues.as_ref()),
         };
-        let Some((at, Refusal { reason, detail })) = rejection else {
-            return catalogues.effects(&view);
-        };
-        RehearseReply { reason: reason.number().into(), detail, command: at as u32, ..RehearseReply::default() }
+        rejection.map_or_else(|| catalogues.effects(&view), |(at, refusal)| rejected(at, refusal))
     })
-    .await
+    .await?;
+    if only_conditions || reply.reason != 0 {
+        return Ok(reply);
+    }
+
+    let amended =
+        script.commands.iter().enumerate().filter_map(|(at, command)| Some((command.amended_customer()?, at)));
+    let mut amendments = CheckReply::default();
+    for (root, at) in BTreeMap::from_iter(amended) {
+        match script.preview_amendments(context, &root, &mut amendments).await {
+            Err(ApiError::Refused(refusal)) => return Ok(rejected(at, refusal)),
+            result => result?,
+        }
+    }
+    Ok(RehearseReply { amendments: amendments.encode_to_vec().into(), ..reply })
+}
+
+fn rejected(command: usize, Refusal { reason, detail }: Refusal) -> RehearseReply {
+    RehearseReply { reason: reason.number().into(), detail, command: command as u32, ..RehearseReply::default() }
 }
 
 /// The node's catalogues together with versions that are not stored.

@@ -244,10 +244,14 @@ pub(super) fn put_command(
     content: &Content,
     document: Vec<u8>,
 ) -> Result<Command, Refusal> {
+    let is_retroactive = job.documents.get(step.document as usize).is_some_and(|row| row.retroactive);
     let job = name_in_shards(job, step);
     match content {
         Content::Hierarchy(hierarchy) => {
             Ok(Command::PutHierarchy { document, job }.if_match(&hierarchy.root, &step.etags))
+        }
+        Content::Contract(contract) if is_retroactive => {
+            Ok(Command::BackdateContract { document, job }.if_match(&contract.root, &step.etags))
         }
         Content::Contract(contract) => Ok(Command::PutContract { document, job }.if_match(&contract.root, &step.etags)),
         Content::Catalogue(_) | Content::Transfer(_) => {

@@ -307,7 +307,10 @@ impl Shard {
         // Clauses are compared with each other and with the price list, as all that was acknowledged before has left
         // them.
         if !commands.iter().any(|command| {
-            matches!(command.unconditional(), Command::PutContract { .. } | Command::AmendContract { .. })
+            matches!(
+                command.unconditional(),
+                Command::PutContract { .. } | Command::BackdateContract { .. } | Command::AmendContract { .. }
+            )
         }) {
             return Ok(Ok(()));
         }

@@ -22,6 +22,9 @@ pub struct DocumentRow {
     /// Of a catalogue version: the prices that calls have set, as JSON.
     #[prost(bytes = "bytes", tag = "4")]
     pub price_changes: Bytes,
+    /// Of a contract: it may change closed cycles. From machine version 4 on.
+    #[prost(bool, tag = "5")]
+    pub retroactive: bool,
 }
 
 /// The kind of a job step.

@@ -6,17 +6,18 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use reckoner_sdk::proto::rpc::changes::Changes;
 use reckoner_sdk::proto::{
-    CheckReply, CheckRequest, CheckTextRequest, CheckUsageReply, CheckUsageRequest, Document, JobReply, PriceTier,
+    CheckReply, CheckRequest, CheckTextRequest, CheckUsageReply, CheckUsageRequest, JobReply, PriceTier,
     SetPriceRequest, SubmitRequest,
 };
 use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::rules::Feature;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::pricing::document_price::{ChangeDocument, PriceChange, Rates, TierDocument};
 use tonic::{Request, Response, Status};
 
 use super::jobs::{self, Change};
-use super::{account_names, import, texts};
+use super::{account_names, import, retroactive, texts};
 use crate::api::metering::dry_run;
 use crate::apply::{merge, opening, price_change, upgrade};
 use crate::base::error::ApiError;
@@ -28,21 +29,21 @@ pub struct ChangesService(pub Arc<Context>);
 
 impl Changes for ChangesService {
     async fn submit(&self, request: Request<SubmitRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, SubmitRequest { job, documents, wait_ms }) = caller::split_conditional(request)?;
-        Ok(Response::new(submit(&self.0, &caller, job, documents, wait_ms).await?))
+        let (caller, request) = caller::split_conditional(request)?;
+        Ok(Response::new(submit(&self.0, &caller, request).await?))
     }
 
     async fn check(&self, request: Request<CheckRequest>) -> Result<Response<CheckReply>, Status> {
-        let (caller, CheckRequest { documents }) = caller::split(request)?;
-        Ok(Response::new(check(&self.0, &caller, &documents).await?))
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(check(&self.0, &caller, request).await?))
     }
 
     async fn check_text(&self, request: Request<CheckTextRequest>) -> Result<Response<CheckReply>, Status> {
-        let (caller, CheckTextRequest { text }) = caller::split(request)?;
+        let (caller, CheckTextRequest { text, retroactive }) = caller::split(request)?;
         let _room = texts::room(&self.0, &text)?;
         let documents = texts::all(&self.0, text).await?.stated;
         documents.iter().try_for_each(|document| jobs::check_grant(&caller, document))?;
-        Ok(Response::new(check(&self.0, &caller, &documents).await?))
+        Ok(Response::new(check(&self.0, &caller, CheckRequest { documents, retroactive }).await?))
     }
 
     async fn check_usage(&self, request: Request<CheckUsageRequest>) -> Result<Response<CheckUsageReply>, Status> {
@@ -60,17 +61,43 @@ impl Changes for ChangesService {
 pub(super) async fn submit(
     context: &Arc<Context>,
     caller: &Caller,
-    job: String,
-    documents: Vec<Document>,
-    wait_ms: u32,
+    request: SubmitRequest,
 ) -> Result<JobReply, ApiError> {
+    let documents = &request.documents;
     documents.iter().try_for_each(|document| jobs::check_grant(caller, document))?;
-    let change = Change::new(job, wait_ms, documents.iter().map(|document| &document.json[..]));
+
+    // An amendment whose corrections cannot be computed is rejected before it changes anything.
+    let is_repeated = || context.meta.state().job(&caller.job_id(request.job.clone())).is_some();
+    let mut preview = match request.retroactive && !is_repeated() {
+        true => retroactive::preview(context, caller, documents).await?,
+        false => CheckReply::default(),
+    };
+    let mut reply = commit(context, caller, &request).await?;
+    match reply.steps.iter_mut().find_map(|step| step.refusal.as_mut()) {
+        Some(refusal) if refusal.reason == Reason::EffectiveTooEarly.code() && !request.retroactive => {
+            preview = retroactive::preview_rejected(context, caller, documents, &mut refusal.detail).await;
+        }
+        Some(_) => return Ok(reply),
+        None => (),
+    }
+    preview.warnings.retain(|warning| !reply.warnings.contains(warning));
+    reply.warnings.append(&mut preview.warnings);
+    Ok(JobReply { corrections: preview.corrections, ..reply })
+}
+
+async fn commit(context: &Arc<Context>, caller: &Caller, request: &SubmitRequest) -> Result<JobReply, ApiError> {
+    let documents = &request.documents;
+    let content = documents.iter().map(|document| &document.json[..]);
+    let confirmation = request.retroactive.then_some(&b"retroactive"[..]);
+    let change = Change::new(request.job.clone(), request.wait_ms, content.chain(confirmation));
     let changes_catalogue = documents.iter().any(|document| merge::changes_catalogue(&document.kind));
     let _turn = if changes_catalogue { Some(context.job_queue.catalogue_merges.lock().await) } else { None };
-    let (documents, kept) = (&documents, &Mutex::new(Vec::new()));
+    let kept = &Mutex::new(Vec::new());
     let prepare = || async move {
-        let (merged, notes) = merge::documents(context, documents, caller::now(context).cycle()).await?;
+        let (mut merged, notes) = merge::documents(context, documents, caller::now(context).cycle()).await?;
+        if request.retroactive {
+            retroactive::confirm(context, &mut merged).await?;
+        }
         *kept.lock() = notes;
         Ok(merged)
     };
@@ -82,22 +109,32 @@ pub(super) async fn submit(
 }
 
 /// A token that may only read can run this, because `diff` does.
-async fn check(context: &Arc<Context>, caller: &Caller, documents: &[Document]) -> Result<CheckReply, ApiError> {
+async fn check(context: &Arc<Context>, caller: &Caller, request: CheckRequest) -> Result<CheckReply, ApiError> {
+    let documents = &request.documents;
     documents.iter().try_for_each(|document| jobs::check_reach(caller, document))?;
-    let (merged, kept) = merge::documents(context, documents, caller::now(context).cycle()).await?;
+    let (mut merged, kept) = merge::documents(context, documents, caller::now(context).cycle()).await?;
+    if request.retroactive {
+        retroactive::confirm(context, &mut merged).await?;
+    }
     let catalogues =
         merged.iter().filter(|document| document.kind == "Catalogue").map(|document| document.json.clone());
-    Ok(CheckReply {
-        catalogues: catalogues.collect(),
-        warnings: [preview(context, caller, merged).await?, kept].concat(),
-    })
+    let catalogues = catalogues.collect();
+    match preview(context, caller, merged).await {
+        Ok(reply) => Ok(CheckReply { catalogues, warnings: [reply.warnings, kept].concat(), ..reply }),
+        Err(ApiError::Refused(mut refusal)) if refusal.reason == Reason::EffectiveTooEarly && !request.retroactive => {
+            let preview = retroactive::preview_rejected(context, caller, documents, &mut refusal.detail).await;
+            jobs::list_corrections(&preview.corrections, &mut refusal.detail);
+            Err(refusal.into())
+        }
+        Err(error) => Err(error),
+    }
 }
 
 async fn preview(
     context: &Arc<Context>,
     caller: &Caller,
     mut documents: Vec<JobDocument>,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<CheckReply, ApiError> {
     // A real job would be merged again, so only the caller's own condition counts.
     documents.iter_mut().for_each(|document| document.etags.clear());
     jobs::pin_version(caller, &mut documents)?;
@@ -116,7 +153,7 @@ async fn set_price(context: &Arc<Context>, caller: &Caller, request: SetPriceReq
         Ok(Vec::from_iter(edit.await?.into_values()))
     };
     if request.dry_run {
-        let warnings = preview(context, caller, prepare().await?).await?;
+        let warnings = preview(context, caller, prepare().await?).await?.warnings;
         return Ok(JobReply { state: "planned".to_owned(), warnings, ..JobReply::default() });
     }
     let content = SetPriceRequest { wait_ms: 0, ..request.clone() }.encode_to_vec();

@@ -77,7 +77,7 @@ pub(super) async fn job_status(
         shard: Some(shard_client::shard_of(context, slot_of(root.as_str()))?.0),
         document: Some(0),
     };
-    let reply = JobReply { state: "done".to_owned(), steps: vec![step], job: job.to_owned(), warnings: Vec::new() };
+    let reply = JobReply { state: "done".to_owned(), steps: vec![step], job: job.to_owned(), ..JobReply::default() };
     Ok(memberships.iter().flatten().any(|membership| membership.root == root).then_some(reply))
 }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use reckoner_sdk::proto::rpc::documents::Documents;
 use reckoner_sdk::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, Document, DocumentsReply, DocumentsRequest,
-    EffectReply, EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest,
-    ListCataloguesReply, ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest,
-    PutCatalogueRequest, PutCustomerReply, PutDocumentRequest, ShowAccountReply, ShowAccountRequest,
-    ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
+    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
+    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutContractRequest,
+    PutCustomerReply, PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply,
+    ShowCatalogueRequest, SignUpReply, SignUpRequest, SubmitRequest,
 };
 use tonic::{Request, Response, Status};
 
@@ -29,14 +29,8 @@ use crate::routing::context::Context;
 pub struct DocumentsService(pub Arc<Context>);
 
 impl DocumentsService {
-    async fn run(
-        &self,
-        caller: &Caller,
-        job: String,
-        documents: Vec<Document>,
-        wait_ms: u32,
-    ) -> Result<JobReply, ApiError> {
-        jobs::unless_refused(changes::submit(&self.0, caller, job, documents, wait_ms).await?)
+    async fn run(&self, caller: &Caller, request: SubmitRequest) -> Result<JobReply, ApiError> {
+        jobs::unless_refused(changes::submit(&self.0, caller, request).await?)
     }
 }
 
@@ -47,10 +41,10 @@ impl Documents for DocumentsService {
     }
 
     async fn apply_text(&self, request: Request<ApplyTextRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, ApplyTextRequest { text, job, wait_ms }) = caller::split_conditional(request)?;
+        let (caller, ApplyTextRequest { text, job, wait_ms, retroactive }) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
-        let documents = texts::all(&self.0, text).await?;
-        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
+        let documents = texts::all(&self.0, text).await?.stated;
+        Ok(Response::new(self.run(&caller, SubmitRequest { job, documents, wait_ms, retroactive }).await?))
     }
 
     async fn effect(&self, request: Request<EffectRequest>) -> Result<Response<EffectReply>, Status> {
@@ -65,15 +59,16 @@ impl Documents for DocumentsService {
     async fn put_catalogue(&self, request: Request<PutCatalogueRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, PutCatalogueRequest { name, text, job, wait_ms }) = caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
-        let documents = texts::one(&self.0, text, "Catalogue", "name", name).await?;
-        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
+        let documents = texts::one(&self.0, text, "Catalogue", "name", name).await?.stated;
+        Ok(Response::new(self.run(&caller, SubmitRequest { job, documents, wait_ms, retroactive: false }).await?))
     }
 
-    async fn put_contract(&self, request: Request<PutDocumentRequest>) -> Result<Response<JobReply>, Status> {
-        let (caller, PutDocumentRequest { customer, text, job, wait_ms }) = caller::split_conditional(request)?;
+    async fn put_contract(&self, request: Request<PutContractRequest>) -> Result<Response<JobReply>, Status> {
+        let (caller, PutContractRequest { customer, text, job, wait_ms, retroactive }) =
+            caller::split_conditional(request)?;
         let _room = texts::room(&self.0, &text)?;
-        let documents = texts::one(&self.0, text, "Contract", "customer", customer).await?;
-        Ok(Response::new(self.run(&caller, job, documents.stated, wait_ms).await?))
+        let documents = texts::one(&self.0, text, "Contract", "customer", customer).await?.stated;
+        Ok(Response::new(self.run(&caller, SubmitRequest { job, documents, wait_ms, retroactive }).await?))
     }
 
     async fn put_customer(&self, request: Request<PutDocumentRequest>) -> Result<Response<PutCustomerReply>, Status> {
@@ -82,7 +77,7 @@ impl Documents for DocumentsService {
         Ok(Response::new(sign_up::one(&self.0, &caller, request).await?))
     }
 
-    async fn sign_up(&self, request: Request<ApplyTextRequest>) -> Result<Response<SignUpReply>, Status> {
+    async fn sign_up(&self, request: Request<SignUpRequest>) -> Result<Response<SignUpReply>, Status> {
         let (caller, request) = caller::split(request)?;
         let _room = texts::room(&self.0, &request.text)?;
         Ok(Response::new(sign_up::many(&self.0, &caller, request).await?))
@@ -96,7 +91,8 @@ impl Documents for DocumentsService {
     async fn move_account(&self, request: Request<MoveAccountRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, request) = caller::split(request)?;
         if let Some(document) = texts::transfer(&self.0, &caller, &request).await? {
-            let result = self.run(&caller, request.job.clone(), vec![document], request.wait_ms).await;
+            let (job, documents, wait_ms) = (request.job.clone(), vec![document], request.wait_ms);
+            let result = self.run(&caller, SubmitRequest { job, documents, wait_ms, retroactive: false }).await;
             // A simultaneous request may have made the same move.
             if result.is_ok() || !matches!(texts::transfer(&self.0, &caller, &request).await, Ok(None)) {
                 return Ok(Response::new(result?));

@@ -10,7 +10,7 @@ use reckoner_sdk::error::{Error, reason_of};
 use reckoner_sdk::grpc::stub::Stub;
 use reckoner_sdk::proto::rpc::documents;
 use reckoner_sdk::proto::{
-    ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
+    ApplyReply, ApplyRequest, Correction, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
 };
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags::ABSENT;
@@ -39,6 +39,9 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Jobs of a list.
 const JOBS_LISTED: usize = 200;
+
+/// Corrections of an error message.
+const CORRECTIONS_LISTED: usize = 36;
 
 /// How long a request is merged again while other changes keep coming first.
 const MERGE_PATIENCE: Duration = Duration::from_secs(20);
@@ -242,7 +245,18 @@ pub fn pin_version(caller: &Caller, documents: &mut [JobDocument]) -> Result<boo
 pub fn unless_refused(reply: JobReply) -> Result<JobReply, ApiError> {
     let Some(mut refusal) = reply.steps.iter().find_map(|step| step.refusal.clone()) else { return Ok(reply) };
     refusal.detail.extend(partial_note(&reply.job, &reply.steps));
+    list_corrections(&reply.corrections, &mut refusal.detail);
     Err(Refusal::new(reason_of(&refusal.reason).unwrap_or(Reason::InvalidDocument), refusal.detail).into())
+}
+
+/// Adds corrections to the message of an error, one on each line.
+pub(super) fn list_corrections(corrections: &[Correction], detail: &mut String) {
+    for Correction { payer, cycle, currency, payable, .. } in corrections.iter().take(CORRECTIONS_LISTED) {
+        *detail += &format!("\nPayer '{payer}' would get a correction of {payable} {currency} for {cycle}");
+    }
+    if corrections.len() > CORRECTIONS_LISTED {
+        *detail += &format!("\nand {} more", corrections.len() - CORRECTIONS_LISTED);
+    }
 }
 
 pub fn check_grant(caller: &Caller, document: &Document) -> Result<(), ApiError> {
@@ -349,7 +363,13 @@ fn job_out(context: &Arc<Context>, job: &JobRow) -> JobReply {
         (None, true) => "refused",
         (None, false) => "done",
     };
-    JobReply { state: state.to_owned(), steps, job: job.id.clone(), warnings: job.warnings.clone() }
+    JobReply {
+        state: state.to_owned(),
+        steps,
+        job: job.id.clone(),
+        warnings: job.warnings.clone(),
+        ..JobReply::default()
+    }
 }
 
 fn state_word(state: StepState) -> &'static str {
@@ -375,7 +395,7 @@ mod tests {
             ..JobStep::default()
         };
         let (state, job) = ("refused".to_owned(), "j".to_owned());
-        JobReply { state, job, steps: steps.iter().map(step).collect(), warnings: Vec::new() }
+        JobReply { state, job, steps: steps.iter().map(step).collect(), ..JobReply::default() }
     }
 
     fn message(result: Result<JobReply, ApiError>) -> String {

@@ -18,6 +18,7 @@ pub(super) mod offboarding;
 pub(super) mod plans;
 pub(super) mod profiles;
 mod retained_data;
+mod retroactive;
 mod sign_up;
 pub(super) mod subscriptions;
 pub(super) mod texts;

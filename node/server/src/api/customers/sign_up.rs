@@ -8,7 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use reckoner_files::documents::{Draft, JOB_DOCUMENTS_MAX};
 use reckoner_sdk::proto::{
-    ApplyTextRequest, Hierarchy, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply,
+    Hierarchy, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpRequest,
     SignUpVerdict,
 };
 use reckoner_sdk::source::omitted::customer::CustomerVersions;
@@ -79,8 +79,8 @@ async fn summary(context: &Arc<Context>, root: &AccountId) -> Result<Option<Hier
 }
 
 /// Signs up the customer of each line. A line that is refused holds no other up.
-pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextRequest) -> Result<SignUpReply, ApiError> {
-    let ApplyTextRequest { text, job, .. } = request;
+pub async fn many(context: &Arc<Context>, caller: &Caller, request: SignUpRequest) -> Result<SignUpReply, ApiError> {
+    let SignUpRequest { text, job, .. } = request;
     let change = Change { may_be_partial: true, ..Change::new(String::new(), BULK_WAIT_MS, [&text[..]]) };
     let (granted, drafts) = (caller.clone(), texts::on_worker(context, move || drafts_of(&text)).await?);
     let prepared = stream::iter(drafts).map(|(line, customer, draft)| {

@@ -97,13 +97,14 @@ def property_value(value):
 
 
 def decode(kind, value):
-    """JSON as a value of that type. Fields that a newer node has added are passed over."""
+    """JSON as a value of that type. Unknown fields are skipped, and a list that an older node lacks is empty."""
     if isinstance(kind, types.UnionType) or typing.get_origin(kind) is typing.Union:
         kind = typing.get_args(kind)[0]
     if typing.get_origin(kind) is list:
         return [decode(typing.get_args(kind)[0], own) for own in value]
     if dataclasses.is_dataclass(kind):
-        fields = ((name, own, name.rstrip("_")) for name, own in _hints(kind).items())
+        fields = [(name, own, name.rstrip("_")) for name, own in _hints(kind).items()]
+        value = {key: [] for _, own, key in fields if typing.get_origin(own) is list} | value
         return kind(**{name: decode(own, value[key]) for name, own, key in fields if key in value})
     if kind is Decimal:
         return Decimal(value) if value else None

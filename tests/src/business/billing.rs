@@ -1,4 +1,4 @@
-//! Sign-ups, usage, restated totals, late usage, closes and voids, and the amounts that they must add up to.
+//! Sign-ups, usage, restated totals, late usage, closes, voids and amendments, and the totals that they must give.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,8 +14,10 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::changes;
 use super::terms::{CATALOGUE, ENTERPRISE, NUMBER_PREFIX, PRICE_DAY, Terms};
 use crate::imported_customers::{close_all, insist, push};
 use crate::marketplace::close;
@@ -30,12 +32,15 @@ pub struct BillingClerk {
     fees: BTreeMap<AccountId, i128>,
     /// The sum of each customer's bills for each cycle, in thousandths.
     expected: BTreeMap<(AccountId, CycleId), i128>,
+    /// The closed cycles so far, and the clauses that amendments have given the enterprise.
+    closed: Vec<Terms>,
+    surcharges: Vec<Value>,
 }
 
 impl BillingClerk {
     pub fn new(client: Client, random: SmallRng) -> BillingClerk {
         let fees = [(AccountId::new(ENTERPRISE).expect("a name"), 0)].into();
-        BillingClerk { client, random, fees, expected: BTreeMap::new() }
+        BillingClerk { client, random, fees, expected: BTreeMap::new(), closed: Vec::new(), surcharges: Vec::new() }
     }
 
     /// Other parts of the simulation have customers in a cycle that `is_shared`, so it gets no bill run.
@@ -63,7 +68,26 @@ impl BillingClerk {
         if self.random.random_bool(0.5) {
             self.void(&enterprise, terms.cycle).await?;
         }
+        self.closed.push(terms.clone());
+        if self.random.random_bool(0.5) {
+            self.amend(&enterprise, terms).await?;
+        }
         Ok(())
+    }
+
+    /// Adds a monthly fee to the cycle that was closed last, and to a random number of cycles before it.
+    async fn amend(&mut self, customer: &AccountId, terms: &Terms) -> turmoil::Result {
+        let amended = self.closed[self.random.random_range(0..self.closed.len())..].to_vec();
+        let (id, amount) = (terms.name("surcharge"), self.random.random_range(1..10));
+        self.surcharges.push(json!({
+            "id": id, "mechanism": "fee", "amount": amount.to_string(),
+            "effective": amended[0].cycle, "until": terms.cycle.next(),
+        }));
+        amended.iter().for_each(|terms| self.expect(customer, terms, amount));
+        let contract = json!({
+            "kind": "Contract", "customer": customer, "effective": self.closed[0].cycle, "clauses": self.surcharges,
+        });
+        changes::backdate(&self.client, id, contract).await
     }
 
     fn expect(&mut self, customer: &AccountId, terms: &Terms, net: i128) {

@@ -93,8 +93,15 @@ async fn finish(expected: &str, call: impl AsyncFn() -> Result<JobReply, Error>)
 
 pub async fn submit(client: &Client, job: String, documents: Vec<Value>, expected: &str) -> turmoil::Result {
     let documents = documents.iter().map(|json| document(json["kind"].as_str().unwrap_or_default(), json.clone()));
-    let request = SubmitRequest { job, documents: documents.collect(), wait_ms: WAIT_MS };
+    let request = SubmitRequest { job, documents: documents.collect(), wait_ms: WAIT_MS, retroactive: false };
     finish(expected, async || client.submit(request.clone()).await).await
+}
+
+/// Applies a contract version that changes a closed cycle.
+pub async fn backdate(client: &Client, job: String, contract: Value) -> turmoil::Result {
+    let documents = vec![document("Contract", contract)];
+    let request = SubmitRequest { job, documents, wait_ms: WAIT_MS, retroactive: true };
+    finish("done", async || client.submit(request.clone()).await).await
 }
 
 async fn set_price(client: &Client, sku: &str, from: String, rate: i128) -> turmoil::Result {

@@ -84,6 +84,19 @@ pub const TAX_WORDS: [&str; 7] = [
 /// The labels that only the compact layout has.
 const COMPACT_WORDS: [&str; 2] = ["Credits applied", "Credit remaining"];
 
+/// The labels in the arithmetic of a shortfall.
+const SHORTFALL_WORDS: [&str; 9] = [
+    "commitment",
+    "carried in",
+    "spend",
+    "marketplace spend",
+    "rolled over",
+    "already counted",
+    "shortfall",
+    "remaining years",
+    "correction",
+];
+
 /// The texts that say how an invoice is paid.
 const PAYMENT_WORDS: [&str; 8] = [
     "Already paid",
@@ -363,7 +376,7 @@ impl IssuerDocument {
         }
         for (language, words) in &self.words {
             let path = path.key("words").key(language);
-            let labels = [&WORDS[..], &TAX_WORDS, &COMPACT_WORDS, &PAYMENT_WORDS].concat();
+            let labels = [&WORDS[..], &TAX_WORDS, &COMPACT_WORDS, &SHORTFALL_WORDS, &PAYMENT_WORDS].concat();
             if let Some(unknown) = words.keys().find(|word| !labels.contains(&word.as_str())) {
                 let message = format!("invoices have no label '{unknown:.40}' to translate");
                 problems.error(&path, message, format!("the labels are {}", labels.join(", ")));

@@ -9,6 +9,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::body::bill::{BillBody, bill_number};
+use reckoner_shard::billing::body::shortfall_line::ShortfallLine;
 use reckoner_shard::billing::body::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
 use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
@@ -161,6 +162,10 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
             let sums = view.subtotals.services.iter().map(|(service, sums)| (service.clone(), sums));
             sums_table("service", sums.collect(), &view, currency, out);
         }
+    }
+    for (line, shortfall) in body.lines.iter().filter_map(|line| Some((line.id, ShortfallLine::of(body, line)?))) {
+        let cycles = shortfall.cycles.map(|(first, last)| format!(", {first} to {last}")).unwrap_or_default();
+        out.line(&format!("line {line}{cycles}: {}", shortfall.text(body.priced_in())));
     }
     for unpriced in &view.unpriced {
         let attributes =

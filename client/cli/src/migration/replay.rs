@@ -126,7 +126,9 @@ fn show_mismatches(differences: &[Mismatch], out: &Out) {
 /// and means, because a correction at the source can have drawn on a credit in another order than the replay.
 fn comparable(balances: BTreeMap<BalanceKey, Money>) -> Amounts {
     let mut amounts = Amounts::new();
-    for (key, amount) in balances.into_iter().filter(|(key, _)| !key.is_valuation() && !key.is_rounding()) {
+    let is_memo =
+        |key: &BalanceKey| key.is_valuation() || key.is_rounding() || key.is_explanation() || key.is_follower();
+    for (key, amount) in balances.into_iter().filter(|(key, _)| !is_memo(key)) {
         let until = key.period.map_or_else(String::new, |own| format!(" until {}", own.until.date()));
         let name = match (key.paid(), &key.payer) {
             (Some((charge, _)), Some(payer)) => format!("paid by {payer} for {charge}"),

@@ -8,6 +8,7 @@ use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, Rate};
 use reckoner_shard::base::time::Period;
 use reckoner_shard::billing::body::bill::{Line, Source};
+use reckoner_shard::billing::body::shortfall_line::discounted_true_up;
 use reckoner_shard::billing::body::view::LineView;
 use reckoner_shard::pricing::order::Stage;
 
@@ -18,6 +19,7 @@ use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::net_summary::net_summary;
 use super::payment;
 use super::plan_periods::UsagePeriods;
+use super::shortfall;
 use super::summary::{Sum, SumKind};
 
 const STYLE: &str = include_str!("print.css");
@@ -180,11 +182,18 @@ fn row(invoice: &Invoice, line: &Line, periods: &UsagePeriods<'_>) -> Markup {
     }
     series.extend(periods.of_line(line).as_ref().map(days));
     series.extend(LineView::new(&invoice.body, line).arithmetic(invoice.body.priced_in()));
+    if let Some((period, arithmetic)) = shortfall::details(invoice, line) {
+        series.extend(period.as_ref().map(days).into_iter().chain([arithmetic]));
+    }
+    let name = match discounted_true_up(&invoice.body, line) {
+        Some(commitment) => format!("{commitment}: {}", invoice.describe(line)),
+        None => invoice.describe(line),
+    };
     html! {
         tr {
             td.quiet { (line.id) }
             td.text.account { @if let Some(item) = item { (item.series.account) } }
-            td.text { (invoice.describe(line)) @if !series.is_empty() { " " span.quiet { (series.join(", ")) } } }
+            td.text { (name) @if !series.is_empty() { " " span.quiet { (series.join(", ")) } } }
             td.number { @if let Some((quantity, item)) = line.quantity.zip(item) {
                 (grouped(&quantity.to_string())) " "
                 span.quiet { @if item.unit.starts_with(|own: char| own.is_ascii_digit()) { "× " } (item.unit) }

@@ -18,5 +18,6 @@ mod plan_periods;
 mod price_periods;
 pub mod print;
 mod remaining_credit;
+mod shortfall;
 pub mod summary;
 mod xml;

@@ -7,6 +7,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::bill::{BalanceChange, BillBody, Line, LineKind, PricePart, SharedPool, Source, Tier, bill_number};
+use super::shortfall_line::{ShortfallKind, ShortfallLine, discounted_true_up};
 use super::view::LineView;
 use crate::base::money::{Money, Rate, SCALE};
 use crate::base::time::{DAY, Period};
@@ -293,6 +294,15 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
         return format!("makes {base} worth what was paid, {text}");
     }
 
+    if let Some(shortfall) = ShortfallLine::of(body, line) {
+        return shortfall_sentence(body, &shortfall);
+    }
+    if let Some(commitment) = discounted_true_up(body, line) {
+        let share = line.rate.map(|rate| format!("{} percent", Rate(rate.0.abs()).percent()));
+        let share = share.unwrap_or_else(|| "a part of a fixed amount".to_owned());
+        return format!("takes {share} off {base} of the true-up of {commitment}, as it would off the missing usage");
+    }
+
     let item = body.item(line);
     let unit = item.map_or("", |item| &*item.unit);
     let sku = item.map_or("", |item| item.sku.as_str());
@@ -387,6 +397,16 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             format!("{verb} {share} percent of {base} left of {sku} by the lines below")
         }
     }
+}
+
+fn shortfall_sentence(body: &BillBody, shortfall: &ShortfallLine) -> String {
+    let cycles = shortfall.cycles.map(|(first, last)| format!(" from {first} to {last}")).unwrap_or_default();
+    let action = match shortfall.kind {
+        ShortfallKind::Year => format!("charges the shortfall of the contract year{cycles}:"),
+        ShortfallKind::RemainingYears => format!("ends early and charges the contract years{cycles}:"),
+        ShortfallKind::Correction => format!("changes the charge for the commitment{cycles} by a"),
+    };
+    format!("{action} {}", shortfall.text(body.priced_in()))
 }
 
 /// What a tier's line has beside quantity times rate; nothing where that is less than a cent. A body names no flat

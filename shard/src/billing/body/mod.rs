@@ -11,6 +11,7 @@ mod layout;
 pub mod overview;
 mod recognizer;
 mod shape;
+pub mod shortfall_line;
 mod tables;
 pub mod view;
 pub(super) mod wire;

@@ -2,13 +2,16 @@
 
 use crate::base::money::Money;
 use crate::base::time::Period;
-use crate::billing::body::bill::BillBody;
+use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::draft::Draft;
 use crate::contract::balance::{BalanceKey, SHORTFALL_FIGURES};
 use crate::contract::floor::Floor;
 
 const FIELDS: [&str; 6] =
     ["committed", "carried_in", "direct_spend", "marketplace_spend", "carried_out", "later_years"];
+
+/// Follows the clause's text on the line for the years that an early end cuts off.
+const REMAINING_YEARS: &str = ", remaining years";
 
 /// The shortfall is `committed + carried_in - direct_spend - marketplace_spend - carried_out`, at least zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,4 +59,11 @@ impl ShortfallFigures {
             period,
         ))
     }
+}
+
+/// Whether a line of a commitment charges the years that an early end cuts off.
+pub fn is_for_remaining_years(body: &BillBody, line: &Line) -> bool {
+    let Source::Clause { clause, text, .. } = &line.source else { return false };
+    let has_later_years = |(figures, _): (ShortfallFigures, _)| !figures.later_years.is_zero();
+    text.ends_with(REMAINING_YEARS) && ShortfallFigures::of(body, clause.as_str()).is_some_and(has_later_years)
 }

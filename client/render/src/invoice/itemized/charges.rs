@@ -16,6 +16,7 @@ use reckoner_shard::usage::series::SeriesKey;
 use crate::invoice::issued::Invoice;
 use crate::invoice::labels::sum_name;
 use crate::invoice::plan_periods::UsagePeriods;
+use crate::invoice::shortfall;
 use crate::invoice::summary::{Sum, SumKind};
 
 /// The name and the rate of a tax.
@@ -191,6 +192,10 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>, periods: 
     };
     let Some(item) = invoice.body.item(line) else { return charge };
     (charge.sku, charge.details, charge.unit) = (item.sku.to_string(), details(invoice, line), item.unit.to_string());
+
+    if let Some((period, details)) = shortfall::details(invoice, line) {
+        return Charge { period: period.or(charge.period), details, ..charge };
+    }
 
     let product = invoice.seller.product(item.sku.as_str());
     match &line.source {

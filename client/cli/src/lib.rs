@@ -177,6 +177,9 @@ pub enum Command {
     /// Estimate, issue, show and explain bills
     #[command(subcommand, aliases = ["bill", "invoices", "invoice"])]
     Bills(invoicing::bills::BillsCommand),
+    /// Show the progress of annual spend commitments, and forecast their shortfalls
+    #[command(subcommand, alias = "commitment")]
+    Commitments(invoicing::commitments::CommitmentsCommand),
     /// List and look up invoice numbers, and resume numbering after a restore
     #[command(subcommand)]
     Numbers(invoicing::numbers::NumbersCommand),
@@ -305,6 +308,7 @@ async fn dispatch(command: Command, globals: &Globals) -> Exit {
         Command::Numbers(command) => invoicing::numbers::run(command, globals, &out).await,
         Command::Cycles(command) => invoicing::close::run(command, globals, &out).await,
         Command::Bills(command) => invoicing::bills::run(command, globals, &out).await,
+        Command::Commitments(command) => invoicing::commitments::run(command, globals, &out).await,
         Command::Export(arguments) => invoicing::export::run(&arguments, globals, &out).await,
         Command::Customers(command) => customers::group::run(command, globals, &out).await,
         Command::Accounts(command) => customers::accounts::run(command, globals, &out).await,

@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 33] = [
+const FILES: [&str; 34] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -39,6 +39,7 @@ const FILES: [&str; 33] = [
     "backups.proto",
     "archive.proto",
     "accounting.proto",
+    "commitments.proto",
 ];
 
 /// The requests whose calls clients of release 0.3.0 also make under a path with the suffix `V2`.

@@ -45,6 +45,10 @@ as_json! {
     AgeBand: name amount invoices;
     Debtor: customer payer name dunning_level open overdue bands;
     OpenInvoice: customer payer name number invoice_number kind currency amount open issued due days_overdue state;
+    CommitmentBurnDown: customer clause currency from until months_left committed carried_in direct_spend
+        marketplace_spend marketplace_cap counted remaining forecast forecast_carried_out forecast_shortfall
+        monthly_needed remaining_years;
+    CommitmentFailure: customer problem;
     RevenueReport: currencies unreadable_bills;
     CurrencyRevenue: currency months;
     MonthRevenue: month revenue recurring services;

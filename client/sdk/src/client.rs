@@ -11,6 +11,7 @@ mod backups;
 mod calls;
 mod catalogues;
 mod changes;
+mod commitments;
 mod costs;
 mod events;
 mod invoices;

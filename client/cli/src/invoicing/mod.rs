@@ -5,6 +5,7 @@ mod bill_row;
 pub mod bill_table;
 pub mod bills;
 pub mod close;
+pub(super) mod commitments;
 pub mod cycle_report;
 pub mod export;
 mod invoice;

@@ -42,7 +42,7 @@ pub enum SignalsCommand {
 
 /// Arguments of `signals watch`.
 #[derive(Args, Clone, Debug)]
-#[command(group = ArgGroup::new("kind").required(true).args(["limit", "budget", "low_balance", "burst"]))]
+#[command(group = ArgGroup::new("kind").required(true).args(["limit", "budget", "low_balance", "shortfall", "burst"]))]
 pub struct WatchArguments {
     /// Name of the alert rule. Using an existing name replaces that rule
     name: String,
@@ -53,7 +53,7 @@ pub struct WatchArguments {
     #[arg(long, value_name = "QUANTITY", requires = "meter")]
     limit: Option<String>,
     /// Meter that --limit applies to
-    #[arg(long, conflicts_with_all = ["budget", "low_balance", "burst"])]
+    #[arg(long, conflicts_with_all = ["budget", "low_balance", "shortfall", "burst"])]
     meter: Option<String>,
     /// Raise an alert when the billing cycle's estimate reaches 50, 80 and 100 percent of this amount
     #[arg(long, value_name = "AMOUNT")]
@@ -61,11 +61,14 @@ pub struct WatchArguments {
     /// Alert each time the credits and prepayments that are left fall below this amount
     #[arg(long, value_name = "AMOUNT")]
     low_balance: Option<String>,
+    /// Raise an alert once per billing cycle while a commitment's forecast shortfall is above this amount
+    #[arg(long, value_name = "AMOUNT")]
+    shortfall: Option<String>,
     /// Raise an alert when one hour of usage costs far more than usual
     #[arg(long)]
     burst: bool,
     /// Minimum amount by which an hour's cost must exceed the usual cost to raise a --burst alert. Defaults to 10
-    #[arg(long, value_name = "AMOUNT", conflicts_with_all = ["limit", "budget", "low_balance"])]
+    #[arg(long, value_name = "AMOUNT", conflicts_with_all = ["limit", "budget", "low_balance", "shortfall"])]
     floor: Option<String>,
 }
 
@@ -101,14 +104,16 @@ pub async fn run(command: SignalsCommand, globals: &Globals, out: &Out) -> Resul
 }
 
 fn request(
-    WatchArguments { name, customer, limit, meter, budget, low_balance, burst, floor }: WatchArguments,
+    WatchArguments { name, customer, limit, meter, budget, low_balance, shortfall, burst, floor }: WatchArguments,
 ) -> PutWatchRequest {
     let kind = match (burst, &limit) {
         (true, _) => "burst",
         (false, Some(_)) => "limit",
         (false, None) if low_balance.is_some() => "low_balance",
+        (false, None) if shortfall.is_some() => "shortfall",
         (false, None) => "budget",
     };
-    let [meter, amount] = [meter, limit.or(budget).or(low_balance).or(floor)].map(Option::unwrap_or_default);
+    let [meter, amount] =
+        [meter, limit.or(budget).or(low_balance).or(shortfall).or(floor)].map(Option::unwrap_or_default);
     PutWatchRequest { customer: customer.to_string(), name, kind: kind.to_owned(), meter, amount }
 }

@@ -176,6 +176,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::collection::service(collection::CollectionService(context.clone())),
         rpc::receivables::service(reports::receivables::ReceivablesService(context.clone())),
+        rpc::commitments::service(reports::commitments::CommitmentsService(context.clone())),
         rpc::accounting::service(super::accounting::service::AccountingService(context.clone())),
         rpc::sellers::service(super::receivables::sellers::SellersService(context.clone())),
         rpc::self_service::service(super::self_service::service::SelfServiceApi(context.clone())),

@@ -129,7 +129,7 @@ mod tests {
         let grpc_only = "Push PushBatch PushRows Resolve Apply Blob Init Routes Backup Image Contents \
                          SummaryPart EffectPart BillsPart Calendars Settings AgeingPart OpenInvoicesPart RevenuePart \
                          LoadCounters ContinueBillIds LoadProducers ShowProducer Describe Submit Check CheckUsage \
-                         Authorize PauseJobs BooksPart ShowSettlement FindIds TotalsPart FilesPart";
+                         Authorize PauseJobs BooksPart ShowSettlement FindIds TotalsPart FilesPart Part";
         assert!(CALLS.len() > 40);
         for call in CALLS.iter() {
             let (name, input) = (&call.name, call.method.input());

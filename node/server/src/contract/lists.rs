@@ -3,14 +3,16 @@
 use super::calls::{Call, Route};
 
 /// Each route with the field of its reply that holds the items.
-const LISTS: [(&str, &str); 30] = [
+const LISTS: [(&str, &str); 32] = [
     ("/v1/audit/customers", "lines"),
     ("/v1/catalogues", "versions"),
     ("/v1/catalogues/{name}/versions", "versions"),
+    ("/v1/commitments", "commitments"),
     ("/v1/customers", "customers"),
     ("/v1/customers/{customer}", "accounts"),
     ("/v1/customers/{customer}/agreements", "agreements"),
     ("/v1/customers/{customer}/bills", "bills"),
+    ("/v1/customers/{customer}/commitments", "commitments"),
     ("/v1/customers/{customer}/counters", "counters"),
     ("/v1/customers/{customer}/feed", "events"),
     ("/v1/customers/{customer}/invoices", "invoices"),

@@ -36,7 +36,7 @@ const TABLE: [(&str, Confinement, &str); 68] = [
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),
     ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
-    ("RBAC", ByCustomer, "Records.List"),
+    ("RBAC", ByCustomer, "Records.List Commitments.List"),
     ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties Authorizations.Totals"),
     ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments Profiles.Show Payments.ShowSettlement"),
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),
@@ -49,7 +49,7 @@ const TABLE: [(&str, Confinement, &str); 68] = [
     ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Invoices.RefundLine Invoices.Void Invoices.Create Invoices.DismissUnpriced"),
     ("B", ByCustomer, "Invoices.RefundService"),
-    ("RBA", Closed, "Invoices.ListUnpriced Plans.List"),
+    ("RBA", Closed, "Invoices.ListUnpriced Plans.List Commitments.ListAll Commitments.Part"),
     ("B", ByCustomer, "Offboarding.End Offboarding.Delete Offboarding.Erase"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (

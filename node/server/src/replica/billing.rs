@@ -46,6 +46,7 @@ pub enum FoldScope {
 }
 
 /// Everything that the bills of a cycle are computed from.
+#[derive(Clone)]
 pub struct Source {
     pub fold: FoldSource,
     /// The bills that the cycle has so far, and their refunds.

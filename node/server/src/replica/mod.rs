@@ -4,6 +4,7 @@ pub mod actor;
 pub(crate) mod authorization;
 pub mod billing;
 pub mod bills_due;
+pub mod commitments;
 pub mod completeness;
 pub mod consistency_check;
 mod content_writer;

@@ -208,7 +208,7 @@ pub struct PaymentSummary {
 /// Something in live usage that a person may want to know.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signal {
-    /// first_use, limit, budget, low_balance, newcomer, burst or card_testing.
+    /// first_use, limit, budget, low_balance, shortfall, newcomer, burst or card_testing.
     pub detector: Box<str>,
     /// One sentence that explains it.
     pub text: Box<str>,

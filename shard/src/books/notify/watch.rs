@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::burst::BurstDetector;
 use super::event::Signal;
-use crate::base::id::{AccountId, Currency, MeterId};
+use crate::base::id::{AccountId, ClauseId, Currency, MeterId};
 use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::time::{CycleId, HOUR, Timestamp};
 use crate::base::wide::power_of_ten;
@@ -16,6 +16,9 @@ pub const WATCHES_MAX: usize = 20;
 pub const BURST_SERIES_MAX: usize = 1_000;
 /// The name of the watch that terms put on a young customer. No other can have it, for it is no word.
 pub const NEWCOMER: &str = "(newcomer)";
+/// The rejection of a [`WatchRule::Shortfall`] during an upgrade.
+pub const SHORTFALL_NEEDS_UPGRADE: &str =
+    "a shortfall alert needs every node to run this release; finish the upgrade and try again";
 
 /// The shares of a budget that are told, in percent.
 const BUDGET_MARKS: [u8; 3] = [50, 80, 100];
@@ -32,6 +35,8 @@ pub enum WatchRule {
     Newcomer,
     /// The credits and prepayments that are left add up to less than this. From machine version 3 on.
     LowBalance { below: Money },
+    /// The forecast shortfall of a commitment is more than this. From machine version 4 on.
+    Shortfall { above: Money },
 }
 
 /// What the leader has measured of a cycle.
@@ -53,6 +58,8 @@ pub enum MeasuredValue {
     ListValues(Currency, Vec<(AccountId, Box<str>, Money)>),
     /// The sum of the credits and prepayments that are left.
     Balance(Currency, Money),
+    /// The commitment with the largest forecast shortfall, and that shortfall.
+    Shortfall(ClauseId, Currency, Money),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,6 +127,16 @@ impl Watch {
                 let mut signal = money_signal("low_balance", text, (cycle, *currency), [seen, limit]);
                 signal.facts.push(("watch".into(), name));
                 Some(signal)
+            }
+            (WatchRule::Shortfall { above }, MeasuredValue::Shortfall(clause, currency, amount)) if *amount > above => {
+                let (seen, limit) = (amount.digits(*currency), above.digits(*currency));
+                let text = format!(
+                    "commitment {clause} of {root} has a forecast shortfall of {seen} {currency}, above the {limit} of \
+                     its alert rule {name}"
+                );
+                let mut signal = money_signal("shortfall", text, (cycle, *currency), [seen, limit]);
+                signal.facts.extend([("watch".into(), name), ("clause".into(), clause.as_str().into())]);
+                self.is_new(cycle, 100).then_some(signal)
             }
             (WatchRule::Burst { floor }, MeasuredValue::ListValues(currency, values)) => {
                 let of_series = |value| self.follow(value, (cycle, *currency), floor, now);

@@ -78,6 +78,7 @@ pub(in crate::machine) struct Summary {
     pub has_bill_to: bool,
     /// Whether any of its contract versions [has terms](ContractVersion::has_terms).
     pub has_terms: bool,
+    pub may_have_commitment: bool,
     pub is_storable: bool,
     pub may_become_plain: bool,
 }
@@ -123,6 +124,7 @@ impl PackedRoot {
             newest_billed: cycles.off_cycle.iter().map(|bills| bills.run.cycle).fold(closed, Ord::max),
             has_bill_to: newest_contract.is_some_and(|json| json.contains("\"bill_to\"")),
             has_terms: row.contracts.iter().any(ContractVersion::has_terms),
+            may_have_commitment: row.contracts.iter().any(ContractVersion::may_have_commitment),
             is_storable: cycles.storable().is_some(),
             may_become_plain: row.may_become_plain(),
         };

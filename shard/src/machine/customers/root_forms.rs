@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::packed_root::{PackedRoot, Summary};
-use super::root_row::{RootRow, open_ordinal};
+use super::root_row::{ContractVersion, RootRow, open_ordinal};
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::{Calendar, UTC};
 use crate::base::id::{AccountId, WaveName};
@@ -134,6 +134,15 @@ impl Root {
     /// The last cycle of a customer with an end date. Such a customer is never plain.
     pub fn last(&self) -> Option<CycleId> {
         self.by_form(|_| None, |row| row.cycles.last(), |packed| packed.summary.last)
+    }
+
+    /// Whether any of its contract versions may have an annual commitment. A packed customer stays packed.
+    pub fn may_have_commitment(&self) -> bool {
+        self.by_form(
+            |plain| plain.profile.may_have_commitment,
+            |row| row.contracts.iter().any(ContractVersion::may_have_commitment),
+            |packed| packed.summary.may_have_commitment,
+        )
     }
 
     /// Whether a cycle comes after the customer's last one.

@@ -62,6 +62,10 @@ impl ContractVersion {
         }
     }
 
+    pub(in crate::machine) fn may_have_commitment(&self) -> bool {
+        str::from_utf8(&self.document).is_ok_and(names_commitment)
+    }
+
     /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
     /// version may have dropped what a clause names, and then the clause simply finds nothing.
     pub fn compile(&self) -> Result<Contract, Refusal> {
@@ -77,6 +81,11 @@ impl ContractVersion {
             unreadable(problems.first().map_or_else(|| "no reason was reported".to_owned(), ToString::to_string))
         })
     }
+}
+
+/// Whether a canonical contract may have an annual commitment. Scans of all customers cannot afford to parse it.
+pub(in crate::machine) fn names_commitment(json: &str) -> bool {
+    json.contains(r#""mechanism":"commitment""#)
 }
 
 /// What of a contract is billed outside closes, so that it need not be read to know.

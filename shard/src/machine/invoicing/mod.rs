@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod billing_runs;
+mod commitments;
 pub mod contents;
 #[doc(hidden)]
 pub mod cycle_terms;

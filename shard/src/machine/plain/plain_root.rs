@@ -21,6 +21,7 @@ use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::agreement::Agreements;
 use crate::contract::standard::StandardContract;
+use crate::machine::customers::root_row::names_commitment;
 use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow, starts_in_shadow};
 use crate::pricing::catalogue::Catalogue;
 
@@ -39,6 +40,7 @@ pub struct Profile {
     /// As [`ContractVersion::stages`]; 0 without a contract.
     pub stages: u32,
     pub wave: Option<WaveName>,
+    pub may_have_commitment: bool,
 }
 
 /// The profiles in use, so that each is in memory once.
@@ -58,7 +60,10 @@ impl Profiles {
         if !self.0.contains_key(&hash) && self.0.len().is_power_of_two() {
             self.0.retain(|_, known| Arc::strong_count(known) > 1);
         }
-        let new = || Arc::new(Profile { hash, catalogue, close, grace, contract, stages, wave });
+        let new = || {
+            let may_have_commitment = contract.as_ref().is_some_and(|contract| names_commitment(contract.text()));
+            Arc::new(Profile { hash, catalogue, close, grace, contract, stages, wave, may_have_commitment })
+        };
         self.0.entry(hash).or_insert_with(new).clone()
     }
 

@@ -6,3 +6,6 @@ pub mod open_items;
 pub mod sellers;
 mod unpriced;
 mod watches;
+
+#[cfg(test)]
+mod watches_test;

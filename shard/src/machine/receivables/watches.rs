@@ -3,8 +3,9 @@
 use super::bookkeeping::Bookkeeper;
 use crate::base::payment_terms::is_word;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::books::notify::event::EventKind;
-use crate::books::notify::watch::{Measurement, NEWCOMER, WATCHES_MAX, Watch, WatchRule};
+use crate::books::notify::watch::{Measurement, NEWCOMER, SHORTFALL_NEEDS_UPGRADE, WATCHES_MAX, Watch, WatchRule};
 use crate::machine::state::SlotData;
 
 impl Bookkeeper<'_> {
@@ -37,6 +38,9 @@ impl Bookkeeper<'_> {
                         catalogue.name
                     );
                     return Err(Refusal::new(Reason::UnknownMeter, detail));
+                }
+                WatchRule::Shortfall { .. } if !supports(self.machine, Feature::FloorTerms) => {
+                    return invalid(SHORTFALL_NEEDS_UPGRADE.into());
                 }
                 _ if watches.len() >= WATCHES_MAX => {
                     let detail = format!("a customer can have at most {WATCHES_MAX} alert rules; remove a rule first");

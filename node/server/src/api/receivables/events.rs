@@ -9,12 +9,13 @@ use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::base::payment_terms::is_word;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::Feature;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::notify::event;
 use reckoner_shard::books::notify::event_text::event_types;
-use reckoner_shard::books::notify::watch::{Watch, WatchRule};
+use reckoner_shard::books::notify::watch::{SHORTFALL_NEEDS_UPGRADE, Watch, WatchRule};
 use reckoner_shard::machine::state::unknown_root;
 use reckoner_shard::placement::{SLOTS, slot_of};
 use tonic::codegen::BoxStream;
@@ -23,6 +24,7 @@ use tonic::{Request, Response, Status};
 use super::books_wire::{PAGE_ROWS, needed, optional, slots_from, token_after};
 use crate::api::invoicing::papers;
 use crate::api::wire;
+use crate::apply::upgrade;
 use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::drive::receivables::webhooks;
@@ -163,6 +165,13 @@ impl Events for EventsService {
         let own = request.into_inner();
         let amount: Option<Money> = optional("amount", &own.amount)?;
         let rule = match (own.kind.as_str(), optional("meter", &own.meter)?, amount) {
+            ("shortfall", None, Some(above)) if above >= Money::ZERO => {
+                // An older node could not decode the command.
+                if !upgrade::is_supported(&self.0, Feature::FloorTerms).await {
+                    return Err(ApiError::invalid(SHORTFALL_NEEDS_UPGRADE).into());
+                }
+                WatchRule::Shortfall { above }
+            }
             (_, _, Some(amount)) if amount <= Money::ZERO => {
                 return Err(ApiError::invalid("`amount` must be greater than zero").into());
             }
@@ -172,8 +181,8 @@ impl Events for EventsService {
             ("burst", None, floor) => WatchRule::Burst { floor: floor.unwrap_or(BURST_FLOOR) },
             _ => {
                 return Err(ApiError::invalid(
-                    "an alert rule's `kind` must be `limit` (requires `meter` and `amount`), `budget` or \
-                     `low_balance` (both require `amount`), or `burst`",
+                    "an alert rule's `kind` must be `limit` (requires `meter` and `amount`), `budget`, \
+                     `low_balance` or `shortfall` (all require `amount`), or `burst`",
                 )
                 .into());
             }
@@ -300,6 +309,7 @@ fn watch_out(watch: &Watch) -> Option<UsageWatch> {
         WatchRule::Budget { amount } => ("budget", String::new(), amount.to_string()),
         WatchRule::Burst { floor } => ("burst", String::new(), floor.to_string()),
         WatchRule::LowBalance { below } => ("low_balance", String::new(), below.to_string()),
+        WatchRule::Shortfall { above } => ("shortfall", String::new(), above.to_string()),
         WatchRule::Newcomer => return None,
     };
     let (cycle, percent) =

@@ -2,6 +2,7 @@
 
 mod ageing;
 mod bills_part;
+pub mod commitments;
 mod dry_run;
 mod effect_part;
 mod effect_totals;

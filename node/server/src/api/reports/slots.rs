@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_sdk::client::{Client, ReportParts};
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::SlotInterval;
 use reckoner_shard::base::id::Slot;
@@ -37,6 +39,9 @@ pub const CUSTOMER_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Customers that are computed by themselves at once.
 pub const CUSTOMERS_AT_ONCE: usize = 4;
+
+/// Parts that are computed at once, each in another shard.
+const PARTS_AT_ONCE: usize = 8;
 
 /// Consecutive slots of one shard, as of one moment.
 #[derive(Clone)]
@@ -124,6 +129,17 @@ impl SlotScan {
             _ => CycleState::Absent,
         }
     }
+}
+
+/// The parts of a report for all slots.
+pub async fn all_parts<T: Send + 'static>(
+    context: &Context,
+    parts: impl Fn(&Client, Range<u16>) -> ReportParts<T>,
+) -> Result<Vec<T>, ApiError> {
+    let map = shard_client::map(context)?;
+    let ranges = map.shards().into_iter().flat_map(|shard| map.slots_of(shard));
+    let of_shards: Vec<ReportParts<T>> = ranges.map(|own| parts(&context.client, own.first..own.last + 1)).collect();
+    stream::iter(of_shards).flatten_unordered(PARTS_AT_ONCE).boxed().try_collect().await.map_err(ApiError::of_client)
 }
 
 /// How many payers a list has.

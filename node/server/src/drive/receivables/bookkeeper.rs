@@ -283,7 +283,7 @@ impl ShardWork {
             self.lanes.entry((slot, endpoint)).or_default().start(context, "delivering webhooks", turn);
         }
 
-        self.watch(context, shard, &due.watched);
+        self.watch(context, shard, &due.watched, now);
 
         let (job, last) = &mut self.revenue;
         if job.is_idle() && (now.0 - last.get_or_insert(now).0).abs() >= REVENUE_INTERVAL {
@@ -293,7 +293,7 @@ impl ShardWork {
         Some(has_work)
     }
 
-    fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot]) {
+    fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot], now: Timestamp) {
         let (job, memory) = &mut self.limits;
         memory.lock().slots = watched.iter().filter(|own| own.has_limits).copied().collect();
         if job.is_idle() && watched.iter().any(|own| own.has_limits) {
@@ -307,7 +307,7 @@ impl ShardWork {
         // A test node checks budgets and balances without a pause, so that advancing its clock delivers their alerts.
         let turn = if context.test_clock.is_some() { 0 } else { context.config.cycle_interval_ms };
         let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(turn));
-        let slots = if job.is_idle() { memory.lock().due(watched, turn) } else { Vec::new() };
+        let slots = if job.is_idle() { memory.lock().due(watched, turn, now) } else { Vec::new() };
         if !slots.is_empty() {
             let look = watcher::look_at_money(context.clone(), shard.clone(), memory.clone(), slots);
             job.start(context, "evaluating alert rules", look);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::body::bill::Source;
 use reckoner_shard::billing::fold::fold;
@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use crate::base::workers;
 use crate::replica::authorization::sources;
 use crate::replica::billing::{self, FoldScope};
+use crate::replica::commitments;
 use crate::replica::shard::Shard;
 use crate::routing::books;
 use crate::routing::context::Context;
@@ -54,6 +55,8 @@ pub struct MoneyWatch {
     looks: LastLooks,
     /// Of each slot, the records that its customers had at its last look.
     records: BTreeMap<Slot, BTreeMap<AccountId, u64>>,
+    /// The slots with shortfall rules, and the hour of their last look. A forecast also changes while no usage arrives.
+    forecasts: BTreeMap<Slot, i64>,
 }
 
 impl LastLooks {
@@ -72,7 +75,10 @@ impl LastLooks {
 
 impl MoneyWatch {
     /// The slots that are to be folded now, where the cycle clock takes `turn` for a turn.
-    pub fn due(&self, watched: &[WatchedSlot], turn: Duration) -> Vec<WatchedSlot> {
+    pub fn due(&mut self, watched: &[WatchedSlot], turn: Duration, now: Timestamp) -> Vec<WatchedSlot> {
+        for (slot, _) in self.forecasts.extract_if(.., |_, hour| *hour < now.0.div_euclid(HOUR)) {
+            self.looks.0.remove(&slot);
+        }
         self.looks.due(watched, turn * MONEY_TURNS)
     }
 }
@@ -114,6 +120,9 @@ pub async fn look_at_money(
         let (mut actions, mut records) = (Vec::new(), BTreeMap::new());
         for customer in view.watched(own.slot, Some(context.catalogues.as_ref() as &dyn Blobs), now) {
             let root = customer.root.clone();
+            if customer.watches.iter().any(|watch| matches!(watch.rule, WatchRule::Shortfall { .. })) {
+                watch.lock().forecasts.insert(own.slot, now.0.div_euclid(HOUR));
+            }
             let known = watch.lock().records.get(&own.slot).and_then(|counts| counts.get(&root).copied());
             match measure(&context, &view, customer, known, now).await {
                 Ok((count, readings)) => {
@@ -165,7 +174,8 @@ async fn measure(
     // A budget also sees fees, which come without a record.
     let has_budget = watches.iter().any(|own| matches!(own.rule, WatchRule::Budget { .. }));
     let has_news = known != Some(records);
-    let has_others = watches.iter().any(|watch| !matches!(watch.rule, WatchRule::LowBalance { .. }));
+    let has_others =
+        watches.iter().any(|watch| !matches!(watch.rule, WatchRule::LowBalance { .. } | WatchRule::Shortfall { .. }));
     let needs_fold = has_budget || has_news && has_others;
     let money = if needs_fold { Some(money_of(context, view, &root, cycle, may_owe).await?) } else { None };
 
@@ -175,6 +185,10 @@ async fn measure(
             (WatchRule::Burst { .. }, Some([_, values])) if has_news => values.clone(),
             (WatchRule::Budget { .. } | WatchRule::Newcomer, Some([estimate, _])) => estimate.clone(),
             (WatchRule::LowBalance { .. }, _) => balance_of(context, view, &root, cycle, now).await?,
+            (WatchRule::Shortfall { .. }, _) if watch.told.iter().all(|(told, _)| *told != cycle) => {
+                let Some(shortfall) = shortfall_of(context, view, &root, now).await? else { continue };
+                shortfall
+            }
             _ => continue,
         };
         let (reading, learns) = (Measurement { cycle, value }, matches!(watch.rule, WatchRule::Burst { .. }));
@@ -228,6 +242,20 @@ async fn balance_of(
         Ok(MeasuredValue::Balance(source.fold.catalogue.currency, Money(left)))
     };
     workers::run(context.workers.as_ref(), measure).await.map_err(|lost| lost.to_string())?
+}
+
+/// The largest forecast shortfall of a customer's commitments, if any has a forecast.
+async fn shortfall_of(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: &AccountId,
+    now: Timestamp,
+) -> Result<Option<MeasuredValue>, String> {
+    let burn_downs = commitments::burn_down(context, (view, root), now).await.map_err(|why| why.detail)?;
+    Ok(burn_downs.and_then(|(currency, all)| {
+        let (amount, clause) = all.into_iter().filter_map(|year| Some((year.shortfall()?, year.clause))).max()?;
+        Some(MeasuredValue::Shortfall(clause, currency, amount.round(currency.minor_unit() as i32, Rounding::HalfUp)?))
+    }))
 }
 
 /// What a cycle costs so far, and what each account's services are worth at list prices.

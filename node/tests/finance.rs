@@ -28,6 +28,11 @@ fn receivables_and_revenue_are_reported() {
 }
 
 #[test]
+fn commitments_are_forecast_and_explained() {
+    run("test_commitments");
+}
+
+#[test]
 fn the_books_are_closed() {
     run("test_books");
 }

@@ -2465,7 +2465,7 @@ export interface EndpointsReply {
 export interface UsageWatch {
   /** The name of the alert rule. */
   name: string;
-  /** The type of rule: `limit`, `budget`, `low_balance` or `burst`. */
+  /** The type of rule: `limit`, `budget`, `low_balance`, `shortfall` or `burst`. */
   kind: string;
   /** The monitored meter. Set only for `limit` rules. */
   meter: string;
@@ -3248,6 +3248,77 @@ export interface AccountStatement {
   to: string;
   /** For each currency: the opening balance, the transactions by date, and the closing balance. */
   rows: Array<StatementLine>;
+}
+
+/** The progress of a commitment's running contract year. */
+export interface CommitmentBurnDown {
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The ID of the contract's `commitment` clause. */
+  clause: string;
+  /** The currency of the catalogue, as an ISO 4217 code. */
+  currency: string;
+  /** The first day of the contract year. */
+  from: string;
+  /** The first day after the contract year, or after its last billing cycle if the commitment ends early. */
+  until: string;
+  /** The number of billing cycles that are left, including the running one. */
+  months_left: number;
+  /** The committed amount of the year. */
+  committed: string;
+  /** The amount that the previous year or a replaced commitment adds. A carried surplus is negative. */
+  carried_in: string;
+  /** The spend so far, without the marketplace. */
+  direct_spend: string;
+  /** The marketplace spend so far, before its cap. */
+  marketplace_spend: string;
+  /** The most marketplace spend that counts. */
+  marketplace_cap: string;
+  /** The spend that counts so far: `direct_spend`, and `marketplace_spend` up to its cap. */
+  counted: string;
+  /** `committed` plus `carried_in` minus `counted`, at least zero. */
+  remaining: string;
+  /**
+   * The spend that will count by the end, at the average of the year's past cycles. Empty in the year's first
+   * cycle.
+   */
+  forecast: string;
+  /** The amount that the forecast moves into the next year or a renewal. Empty without a forecast. */
+  forecast_carried_out: string;
+  /** The shortfall that the forecast would bill. Empty without a forecast. */
+  forecast_shortfall: string;
+  /** The direct spend that each cycle left must reach to avoid a shortfall. */
+  monthly_needed: string;
+  /** The charge for the later years, if the commitment is known to end early in this one. */
+  remaining_years: string;
+}
+
+/** A customer's commitments. */
+export interface ListCommitmentsReply {
+  /** The commitments, largest forecast shortfall first. */
+  commitments: Array<CommitmentBurnDown>;
+  /** The token for the next page, if the request had `page_size`. Empty on the last page. */
+  next_page_token?: string;
+}
+
+/** A customer whose commitments cannot be computed. */
+export interface CommitmentFailure {
+  /** The ID of the customer, which is the ID of its root account. */
+  customer: string;
+  /** The error message. */
+  problem: string;
+}
+
+/** A page of the commitments of all customers. */
+export interface ListAllCommitmentsReply {
+  /** The commitments, largest forecast shortfall first, whatever its currency. Those without a forecast come last. */
+  commitments: Array<CommitmentBurnDown>;
+  /** The token for requesting the next page. Empty on the last page. */
+  next_page_token: string;
+  /** The number of commitments on all pages. */
+  total: Int64;
+  /** The first 100 customers by ID whose commitments are missing, because their bills cannot be computed. */
+  failures: Array<CommitmentFailure>;
 }
 
 /** The decision on an authorization. */
@@ -4041,7 +4112,8 @@ export class Api {
 
   /**
    * Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
-   * final bills. Otherwise they are issued on that day. Roles: billing.
+   * final bills. Otherwise they are issued on that day. An end that makes a commitment due is rejected with
+   * `CONFIRMATION_REQUIRED` and the amount, unless `confirm` is set. Roles: billing.
    */
   async offboardingEnd(customer: string | number, options: {
     /**
@@ -4051,6 +4123,8 @@ export class Api {
     on?: string;
     /** If true, withdraws a scheduled end. Cannot be combined with `on`. */
     withdraw?: boolean;
+    /** If true, ends the customer even if that cuts a commitment short and makes it due. */
+    confirm?: boolean;
   } = {}): Promise<EndCustomerReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/end`, body: options });
   }
@@ -5179,14 +5253,14 @@ export class Api {
      * The type of rule. `limit` alerts when a meter's total for the billing cycle reaches `amount`. `budget` alerts
      * when the cycle's estimate reaches 50, 80 and 100 percent of `amount`. `burst` alerts when one hour costs far
      * more than usual. `low_balance` alerts each time the credits and prepayments that are left fall below
-     * `amount`.
+     * `amount`. `shortfall` alerts once per cycle while a commitment's forecast shortfall is above `amount`.
      */
     kind: string;
     /** The meter to monitor. Applies only to `limit` rules. */
     meter?: string;
     /**
-     * Decimal threshold. For `limit`, a usage quantity. For `budget` and `low_balance`, an amount of money. For
-     * `burst`, the smallest cost increase that raises an alert, which defaults to 10.
+     * Decimal threshold. For `limit`, a usage quantity. For `budget`, `low_balance` and `shortfall`, an amount of
+     * money. For `burst`, the smallest cost increase that raises an alert, which defaults to 10.
      */
     amount?: Quantity;
   }): Promise<WatchesReply> {
@@ -5665,5 +5739,41 @@ export class Api {
     period: string;
   }): Promise<AccountStatement> {
     return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/account-statement`, query: options });
+  }
+
+  /**
+   * Lists a customer's commitments in their running contract year, largest forecast shortfall first. Unbilled
+   * usage counts as it does in an estimate. Roles: reader, billing, auditor, customer.
+   */
+  async commitmentsList(customer: string | number, options: {
+    /** The maximum number of items to return, up to 10,000. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. */
+    page_token?: string;
+  } = {}): Promise<ListCommitmentsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/commitments`, query: options });
+  }
+
+  /** Iterates over the `commitments` of all pages of `commitmentsList`. */
+  iterCommitmentsList(customer: string | number, options: Omit<NonNullable<Parameters<Api["commitmentsList"]>[1]>, "page_token"> = {}): AsyncGenerator<ListCommitmentsReply["commitments"][number]> {
+    return paginate((page_token) => this.commitmentsList(customer, { ...options, page_token }), (page) => page.commitments);
+  }
+
+  /**
+   * Lists the commitments of all customers in their running contract year, largest forecast shortfall first.
+   * Roles: reader, billing, auditor.
+   */
+  async commitmentsListAll(options: {
+    /** The maximum number of commitments to return, up to 10,000. Defaults to 100. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. Leave empty for the first page. */
+    page_token?: string;
+  } = {}): Promise<ListAllCommitmentsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/commitments`, query: options });
+  }
+
+  /** Iterates over the `commitments` of all pages of `commitmentsListAll`. */
+  iterCommitmentsListAll(options: Omit<NonNullable<Parameters<Api["commitmentsListAll"]>[0]>, "page_token"> = {}): AsyncGenerator<ListAllCommitmentsReply["commitments"][number]> {
+    return paginate((page_token) => this.commitmentsListAll({ ...options, page_token }), (page) => page.commitments);
   }
 }

@@ -187,9 +187,12 @@ export class Customer {
     return this.#api.collectionCreateCheckout(this.id, this.id, { purpose: pay ? "pay" : "save", return_url: returnUrl });
   }
 
-  /** Ends the customer and issues its final bills. `on` is the first day without service, and defaults to now. */
-  end(on?: string): Promise<EndCustomerReply> {
-    return this.#api.offboardingEnd(this.id, { on });
+  /**
+   * Ends the customer and issues its final bills. `on` is the first day without service, and defaults to now. An end
+   * that makes a commitment due is rejected with the amount, unless you `confirm` it.
+   */
+  end(on?: string, { confirm }: { confirm?: boolean } = {}): Promise<EndCustomerReply> {
+    return this.#api.offboardingEnd(this.id, { on, confirm });
   }
 
   /** Withdraws an end that is scheduled for a later day. */

@@ -62,10 +62,12 @@ pub enum Reason {
     PreconditionFailed = 55,
     /// An issued bill, or the archive that holds it, is missing or damaged on every node.
     BillLost = 56,
+    /// The request would cause a charge that the caller has not confirmed.
+    ConfirmationRequired = 57,
 }
 
 impl Reason {
-    const ALL: [Reason; 43] = [
+    const ALL: [Reason; 44] = [
         Reason::UnknownAccount,
         Reason::UnknownMeter,
         Reason::UnknownAttribute,
@@ -109,6 +111,7 @@ impl Reason {
         Reason::InUse,
         Reason::PreconditionFailed,
         Reason::BillLost,
+        Reason::ConfirmationRequired,
     ];
 
     /// The stable number, for durable bytes.
@@ -144,7 +147,7 @@ impl Reason {
             | NumberTooOld | StaleEpoch | UnknownEpoch | ProducerKind | ProducerMismatch | Malformed
             | BatchTooLarge | CycleRunning | CycleClosed | CycleNotOpen | UnknownCustomer | UnknownCatalogue
             | EffectiveTooEarly | VersionConflict | InvalidDocument | NotFound | LimitReached | CloseOldestFirst
-            | HierarchyHalted | Unbillable | InUse | PreconditionFailed | BillLost => false,
+            | HierarchyHalted | Unbillable | InUse | PreconditionFailed | BillLost | ConfirmationRequired => false,
         }
     }
 }

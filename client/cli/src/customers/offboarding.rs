@@ -23,6 +23,9 @@ pub enum OffboardingCommand {
         /// Withdraw a scheduled end
         #[arg(long, conflicts_with = "on")]
         withdraw: bool,
+        /// End the customer even if that makes a commitment due. Without it, the command only shows the amount
+        #[arg(long, conflicts_with = "withdraw")]
+        confirm: bool,
     },
     /// Delete a customer that has no usage, bills or payments
     Delete {
@@ -43,9 +46,9 @@ pub async fn run(command: OffboardingCommand, globals: &Globals, out: &Out) -> R
         OffboardingCommand::End { on: Some(on), .. } if on.is_empty() => {
             return Err(Error::invalid("--on is empty; give a date such as 2026-12-11, or omit --on to end now"));
         }
-        OffboardingCommand::End { customer, on, withdraw } => {
-            let request =
-                proto::EndCustomerRequest { customer: customer.to_string(), on: on.unwrap_or_default(), withdraw };
+        OffboardingCommand::End { customer, on, withdraw, confirm } => {
+            let on = on.unwrap_or_default();
+            let request = proto::EndCustomerRequest { customer: customer.to_string(), on, withdraw, confirm };
             show_end(&customer, &client.end_customer(request).await?, out)
         }
         OffboardingCommand::Delete { customer } => {

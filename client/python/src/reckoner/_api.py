@@ -2222,6 +2222,56 @@ class AccountStatement:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CommitmentBurnDown:
+    """The progress of a commitment's running contract year."""
+
+    customer: str
+    clause: str
+    currency: str
+    from_: str
+    until: str
+    months_left: int
+    committed: str
+    carried_in: str
+    direct_spend: str
+    marketplace_spend: str
+    marketplace_cap: str
+    counted: str
+    remaining: str
+    forecast: str
+    forecast_carried_out: str
+    forecast_shortfall: str
+    monthly_needed: str
+    remaining_years: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListCommitmentsReply:
+    """A customer's commitments."""
+
+    commitments: list[CommitmentBurnDown]
+    next_page_token: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class CommitmentFailure:
+    """A customer whose commitments cannot be computed."""
+
+    customer: str
+    problem: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListAllCommitmentsReply:
+    """A page of the commitments of all customers."""
+
+    commitments: list[CommitmentBurnDown]
+    next_page_token: str
+    total: int
+    failures: list[CommitmentFailure]
+
+
+@dataclass(frozen=True, kw_only=True)
 class AuthorizeReply:
     """The decision on an authorization."""
 
@@ -2470,10 +2520,11 @@ class Api:
         Repeating the request changes nothing. Roles: billing, operator."""
         return decode(NumberSeriesReply, self._call("POST", "/v1/number-series/resume", {}, {}, {"last": last, "others_unchanged": others_unchanged}))
 
-    def offboarding_end(self, customer: str | int, *, on: str | None = None, withdraw: bool | None = None) -> EndCustomerReply:
+    def offboarding_end(self, customer: str | int, *, on: str | None = None, withdraw: bool | None = None, confirm: bool | None = None) -> EndCustomerReply:
         """Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
-        final bills. Otherwise they are issued on that day. Roles: billing."""
-        return decode(EndCustomerReply, self._call("POST", "/v1/customers/{customer}/end", {"customer": customer}, {}, {"on": on, "withdraw": withdraw}))
+        final bills. Otherwise they are issued on that day. An end that makes a commitment due is rejected with
+        `CONFIRMATION_REQUIRED` and the amount, unless `confirm` is set. Roles: billing."""
+        return decode(EndCustomerReply, self._call("POST", "/v1/customers/{customer}/end", {"customer": customer}, {}, {"on": on, "withdraw": withdraw, "confirm": confirm}))
 
     def offboarding_delete(self, customer: str | int) -> RemovalReply:
         """Deletes a customer that has no usage, holds, charges or payments, with its tokens and webhook endpoints. Its
@@ -3069,3 +3120,21 @@ class Api:
         """Returns a payer's opening balance, transactions and closing balance for a period. Roles: reader, billing,
         auditor."""
         return decode(AccountStatement, self._call("GET", "/v1/customers/{customer}/account-statement", {"customer": customer}, {"payer": payer, "period": period}))
+
+    def commitments_list(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListCommitmentsReply:
+        """Lists a customer's commitments in their running contract year, largest forecast shortfall first. Unbilled
+        usage counts as it does in an estimate. Roles: reader, billing, auditor, customer."""
+        return decode(ListCommitmentsReply, self._call("GET", "/v1/customers/{customer}/commitments", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_commitments_list(self, customer: str | int, *, page_size: int | None = None) -> Iterator[CommitmentBurnDown]:
+        """Iterates over the `commitments` of all pages of `commitments_list`."""
+        return paginate(lambda token: self.commitments_list(customer, page_size=page_size, page_token=token), "commitments")
+
+    def commitments_list_all(self, *, page_size: int | None = None, page_token: str | None = None) -> ListAllCommitmentsReply:
+        """Lists the commitments of all customers in their running contract year, largest forecast shortfall first.
+        Roles: reader, billing, auditor."""
+        return decode(ListAllCommitmentsReply, self._call("GET", "/v1/commitments", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def iter_commitments_list_all(self, *, page_size: int | None = None) -> Iterator[CommitmentBurnDown]:
+        """Iterates over the `commitments` of all pages of `commitments_list_all`."""
+        return paginate(lambda token: self.commitments_list_all(page_size=page_size, page_token=token), "commitments")

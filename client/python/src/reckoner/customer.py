@@ -312,9 +312,12 @@ class Customer:
         """Add an account, whose usage is billed to this customer."""
         return self._api.amendments_add_account(self.id, id=id, payer=payer, group=group, from_=from_)
 
-    def end(self, on: Day | None = None) -> EndCustomerReply:
-        """End the customer and issue its final bills. `on` is the first day without service, and defaults to now."""
-        return self._api.offboarding_end(self.id, on=day_of(on))
+    def end(self, on: Day | None = None, *, confirm: bool = False) -> EndCustomerReply:
+        """End the customer and issue its final bills. `on` is the first day without service, and defaults to now.
+
+        An end that makes a commitment due is rejected with the amount, unless you `confirm` it.
+        """
+        return self._api.offboarding_end(self.id, on=day_of(on), confirm=confirm or None)
 
     def withdraw_end(self) -> EndCustomerReply:
         """Withdraw an end that is scheduled for a later day."""

@@ -320,6 +320,7 @@ fn code_of(reason: Reason) -> Code {
         | Reason::HierarchyHalted
         | Reason::Unbillable
         | Reason::PreconditionFailed
+        | Reason::ConfirmationRequired
         | Reason::InUse => Code::FailedPrecondition,
     }
 }

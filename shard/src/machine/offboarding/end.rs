@@ -3,29 +3,60 @@
 
 use std::sync::Arc;
 
+use super::request::OffboardingAction;
 use crate::account::document::check_end_date;
+use crate::account::end_date::last_cycle;
+use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
-use crate::base::time::{DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::books::day::Day;
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::add_members;
 use crate::machine::customers::root_row::NO_DOCUMENT;
+use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, RootRow, SlotData};
 
 /// Sets the end date to tomorrow, so that today's usage can still arrive. The caller then closes the last cycle. An end
 /// date that has come stays as it is.
 pub(super) fn end_now(live: &mut LiveSlot, number: u32, (now, machine): (Timestamp, u32)) -> Result<Done, Refusal> {
-    let row = live.data.roots[number].row();
+    let day = day_of_end_now(&live.data, &live.data.roots[number].row(), (now, machine));
+    day.map_or(Ok(Done::Unchanged), |day| set_end(live, number, Some(day), now))
+}
+
+fn day_of_end_now(data: &SlotData, row: &RootRow, (now, machine): (Timestamp, u32)) -> Option<Timestamp> {
     if row.cycles.has_ended() || row.hierarchy.end_reached(now).is_some() {
-        return Ok(Done::Unchanged);
+        return None;
     }
     let today = Day::of(row.hierarchy.calendar.local(now));
-    let day = match supports(machine, Feature::CompleteOffboarding) {
+    Some(match supports(machine, Feature::CompleteOffboarding) {
         true => today.plus(1).start(),
-        false => earliest_end(&live.data, &row, now).0.clamp(today.start(), today.plus(1).start()),
-    };
-    set_end(live, number, Some(day), now)
+        false => earliest_end(data, row, now).0.clamp(today.start(), today.plus(1).start()),
+    })
+}
+
+impl View {
+    /// The last cycle and the end date that an action would set. `None` if it would not give the customer a new last
+    /// cycle.
+    pub fn new_end(
+        &self,
+        root: &AccountId,
+        action: OffboardingAction,
+        now: Timestamp,
+    ) -> Result<Option<(CycleId, Timestamp)>, Refusal> {
+        let (data, row) = (self.slot_of_root(root)?, self.root_row(root)?);
+        let day = match action {
+            OffboardingAction::EndOn(day) => Some(day.start()),
+            OffboardingAction::EndNow => day_of_end_now(data, &row, (now, self.machine)),
+            _ => None,
+        };
+        let Some(day) = day.filter(|day| !row.cycles.has_ended() && row.cycles.ends_on != Some(*day)) else {
+            return Ok(None);
+        };
+        check_day(data, &row, day, now)?;
+        let last = last_cycle(&row.hierarchy.calendar, day);
+        Ok((row.cycles.last() != Some(last)).then_some((last, day)))
+    }
 }
 
 /// Sets the end date, or withdraws it.

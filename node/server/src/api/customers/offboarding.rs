@@ -13,6 +13,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Done};
 use reckoner_shard::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
@@ -31,6 +32,7 @@ use crate::drive::archive::erasure;
 use crate::drive::receivables::provider_book::change_tables;
 use crate::gate::audit;
 use crate::gate::caller::{self, Caller};
+use crate::replica::commitments;
 use crate::routing::context::Context;
 use crate::routing::shard_client;
 use crate::tables::access_rows::{Change, TokenIds};
@@ -43,6 +45,9 @@ impl Offboarding for OffboardingService {
     async fn end(&self, request: Request<EndCustomerRequest>) -> Result<Response<EndCustomerReply>, Status> {
         let (deadline, request) = (deadline_of(request.metadata()), request.into_inner());
         let (root, action) = (wire::account_in(&request.customer)?, action_in(&request)?);
+        if !request.confirm {
+            check_no_commitment_is_due(&self.0, &root, action).await?;
+        }
         Ok(Response::new(end(&self.0, &root, action, deadline).await?))
     }
 
@@ -73,6 +78,41 @@ fn action_in(request: &EndCustomerRequest) -> Result<OffboardingAction, ApiError
 
 async fn view_of(context: &Arc<Context>, root: &AccountId) -> Result<Arc<View>, ApiError> {
     Ok(wire::read_of(context, root, None).await?.1.view)
+}
+
+/// Rejects an end that would make a commitment charge more than it does if the customer stays.
+async fn check_no_commitment_is_due(
+    context: &Arc<Context>,
+    root: &AccountId,
+    action: OffboardingAction,
+) -> Result<(), ApiError> {
+    let view = view_of(context, root).await?;
+    if !view.root(root)?.may_have_commitment() {
+        return Ok(());
+    }
+    let Some((last, day)) = view.new_end(root, action, view.stamp.max(caller::now(context)))? else { return Ok(()) };
+    if !view.is_committed_in(root, last)? {
+        return Ok(());
+    }
+    let (currency, charges) = commitments::early_end(context, (&view, root), (last, day)).await?;
+    if charges.is_empty() {
+        return Ok(());
+    }
+
+    let digits =
+        |amount: Money| amount.round(currency.minor_unit() as i32, Rounding::HalfUp).unwrap_or(amount).digits(currency);
+    let total = digits(Money(charges.values().map(|charge| charge.total().0).sum()));
+    let parts = Vec::from_iter(charges.iter().map(|(clause, charge)| {
+        let (shortfall, years) = (digits(charge.shortfall), digits(charge.remaining_years));
+        format!("commitment {clause} charges {shortfall} for the running year and {years} for the remaining years")
+    }));
+    let detail = format!(
+        "ending customer '{root}' on {} makes {total} {currency} due before prepayments and tax, if no more usage \
+         arrives: {}; nothing was changed; to end the customer, repeat the request with --confirm",
+        day.date(),
+        parts.join(", and ")
+    );
+    Err(Refusal::new(Reason::ConfirmationRequired, detail).into())
 }
 
 /// Applies the action once the bills that are being computed for the customer are issued.

@@ -3,6 +3,7 @@
 mod amended_cycles;
 pub mod archive;
 pub mod billing_runs;
+mod commitments;
 pub mod contents;
 #[doc(hidden)]
 pub mod cycle_terms;

@@ -2,31 +2,15 @@
 
 use rand::seq::IteratorRandom as _;
 use reckoner_model::draw::words::one;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::deal::{Deal, cycle, is_total, scaled, some_day};
+use crate::deal::{cycle, scaled};
 use crate::{Total, check};
-
-/// Beyond a cliff all spend is cheaper, so a lower spend can cost more. The same holds for a balance beside a
-/// minimum, and for a commitment, whose true-up gets no discount and counts no other minimum.
-fn without_cliffs(mut deal: Deal) -> Deal {
-    let is_of =
-        |clause: &Value, mechanisms: [&str; 2]| mechanisms.iter().any(|mechanism| clause["mechanism"] == *mechanism);
-    let has_floor = deal.clauses.iter().any(|clause| clause["mechanism"] == "minimum");
-    deal.clauses.retain(|clause| {
-        let is_cliff = clause["trigger"].is_object()
-            || clause["model"] == "volume"
-            || is_of(clause, ["usage_commitment", "commitment"])
-            || clause["bands"].is_array() && clause["model"].is_null();
-        !(is_cliff || has_floor && is_of(clause, ["credit", "prepayment"]))
-    });
-    deal
-}
 
 #[test]
 fn a_plan_version_with_a_better_term() {
     check(Total::NoHigher, |deal, rng| {
-        let deal = without_cliffs(deal);
+        let deal = deal.without_cliffs();
         let (list, key, factor) = *one(
             rng,
             &[
@@ -42,7 +26,7 @@ fn a_plan_version_with_a_better_term() {
         // Free units move a volume price down its tiers.
         let has_cliff = deal.plan_price().unwrap_or(&deal.prices[0])["model"] == "volume";
         let changes = json!({ list: scaled(&deal.plans.first()?[list], &[key], factor) });
-        let twin = deal.with_version(some_day(rng), changes).filter(|_| !has_cliff || list != "allowances")?;
+        let twin = deal.with_version(deal.some_day(rng), changes).filter(|_| !has_cliff || list != "allowances")?;
         Some([deal, twin])
     });
 }
@@ -50,8 +34,8 @@ fn a_plan_version_with_a_better_term() {
 #[test]
 fn a_successor_of_a_clause_with_a_better_term() {
     check(Total::NoHigher, |deal, rng| {
-        let deal = without_cliffs(deal);
-        let position = (0..deal.clauses.len()).filter(|position| !is_total(&deal.clauses[*position])).choose(rng)?;
+        let deal = deal.without_cliffs();
+        let position = deal.replaceable_clauses().choose(rng)?;
         let (keys, factor): (&[&str], _) = match deal.clauses[position]["mechanism"].as_str()? {
             "private_rate" | "minimum" | "maximum" | "percent_fee" | "fee" => {
                 (&["rate", "amount", "percent", "minimum"], "0.9")
@@ -59,7 +43,7 @@ fn a_successor_of_a_clause_with_a_better_term() {
             "percent" | "volume" | "fixed_discount" | "waiver" => (&["percent", "amount"], "1.2"),
             _ => return None,
         };
-        let twin = deal.with_successor(position, some_day(rng), scaled(&deal.clauses[position], keys, factor));
+        let twin = deal.with_successor(position, deal.some_day(rng), scaled(&deal.clauses[position], keys, factor));
         Some([deal, twin])
     });
 }
@@ -68,8 +52,7 @@ fn a_successor_of_a_clause_with_a_better_term() {
 fn a_further_credit() {
     check(Total::NoHigher, |mut deal, rng| {
         deal.clauses.retain(|clause| clause["credits_reduce"].is_null());
-        let credit =
-            json!({ "mechanism": "credit", "amount": one(rng, &["20", "200"]), "effective": cycle(some_day(rng)) });
+        let credit = json!({ "mechanism": "credit", "amount": one(rng, &["20", "200"]), "effective": cycle(deal.some_day(rng)) });
         let twin = deal.with_clause(credit);
         Some([deal, twin])
     });
@@ -78,10 +61,10 @@ fn a_further_credit() {
 #[test]
 fn a_higher_discount_behind_a_trigger_in_an_exclusive_group() {
     check(Total::NoHigher, |deal, rng| {
-        let (deal, calls) = (without_cliffs(deal), json!({ "sku": "calls" }));
+        let (deal, calls) = (deal.without_cliffs(), json!({ "sku": "calls" }));
         let twin = deal.with_clause(json!({
             "mechanism": "percent", "kind": "attribute", "scope": calls, "percent": "30", "exclusive_group": "best",
-            "trigger": { "scope": calls, "spend": one(rng, &["200", "600"]) }, "effective": some_day(rng),
+            "trigger": { "scope": calls, "spend": one(rng, &["200", "600"]) }, "effective": deal.some_day(rng),
         }));
         Some([deal, twin])
     });

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 pub const START: Date = date(2026, 1, 1);
 pub const MONTHS: i32 = 3;
+pub const SKUS: [&str; 2] = ["calls", "jobs"];
 
 /// One customer's documents and usage. Its contract ends after [`MONTHS`], so that every fee is settled.
 #[derive(Clone)]
@@ -40,9 +41,8 @@ pub struct Usage {
 impl Deal {
     /// The exact sum of all bills.
     pub fn total(&self) -> Result<Money, String> {
-        let ids = ["calls", "jobs"];
-        let meters = ids.map(|id| json!({ "id": id, "service": id, "usage_type": id, "bucket": "day" }));
-        let skus = ids.map(|id| json!({ "id": id, "match": { "service": id }, "unit": id, "price": id }));
+        let meters = SKUS.map(|id| self.meter(id));
+        let skus = SKUS.map(|id| json!({ "id": id, "match": { "service": id }, "unit": id, "price": id }));
         let catalogue = read(&json!({
             "kind": "Catalogue", "name": "app", "currency": "USD", "effective": cycle(START),
             "meters": meters, "skus": skus, "prices": self.prices, "plans": self.plans,
@@ -76,6 +76,28 @@ impl Deal {
         Ok(Money(billed.iter().map(|bill| bill.total.0).sum()))
     }
 
+    /// A daily sum, unless its prices need a gauge or single records.
+    fn meter(&self, id: &str) -> Value {
+        let prices = || self.prices.iter().chain(self.plans.iter().flat_map(|plan| list(plan, "prices")));
+        let has = |key: &str| prices().any(|price| price["id"] == id && !price[key].is_null());
+        let kind = match (has("prorate"), has("records")) {
+            (true, _) => json!({ "aggregation": "time_weighted", "level": { "carry": true } }),
+            (_, true) => json!({ "keep_records": true }),
+            _ => json!({ "bucket": "day" }),
+        };
+        merged(&kind, json!({ "id": id, "service": id, "usage_type": id }))
+    }
+
+    pub fn has_days(&self) -> bool {
+        SKUS.iter().all(|sku| self.meter(sku)["bucket"] == "day")
+    }
+
+    /// A day after the first month. Beside a meter without days, terms change only with the month.
+    pub fn some_day(&self, rng: &mut SmallRng) -> Date {
+        let day = START + rng.random_range(1..MONTHS).months() + rng.random_range(0..28).days();
+        if self.has_days() { day } else { day.first_of_month() }
+    }
+
     /// The plan with some `changes`, as a version for all subscribers from a day.
     pub fn with_version(&self, day: Date, changes: Value) -> Option<Deal> {
         let version = merged(&merged(self.plans.first()?, changes), json!({ "effective": day, "for": "all" }));
@@ -84,7 +106,8 @@ impl Deal {
 
     /// The plan with some `changes`, as another plan that the customer switches to on a day.
     pub fn with_switch(&self, day: Date, changes: Value) -> Option<Deal> {
-        let mut deal = self.clone();
+        // A fixed term starts again with the other plan.
+        let mut deal = Some(self.clone()).filter(|deal| deal.plans.iter().all(|plan| plan["months"].is_null()))?;
         deal.plans.push(merged(&merged(self.plans.first()?, changes), json!({ "name": "other" })));
         let changes = deal.subscription.as_mut()?["changes"].as_array_mut()?;
         changes.retain(|change| change["from"] != json!(day));
@@ -126,6 +149,83 @@ impl Deal {
         self
     }
 
+    /// Leaves out the terms under which a lower spend can cost more (BILLING.md).
+    pub fn without_cliffs(mut self) -> Deal {
+        let is_floor = |clause: &Value| is_of(clause, &["minimum", "usage_commitment", "commitment"]);
+        let has_floor = self.clauses.iter().any(is_floor);
+        let is_narrow = |clause: &Value| ["scope", "marketplace"].iter().any(|key| clause[key].is_object());
+        let has_narrow_floor = self.clauses.iter().any(|clause| is_floor(clause) && is_narrow(clause));
+        self.clauses.retain(|clause| {
+            let is_cliff = clause["trigger"].is_object()
+                || clause["model"] == "volume"
+                || clause["bands"].is_array() && clause["model"].is_null();
+            let is_shared = is_of(clause, &["volume", "fixed_discount", "maximum"]);
+            let is_cliff = is_cliff || clause["discount_true_up"] == false;
+            !(is_cliff || has_floor && is_of(clause, &["credit", "prepayment"]) || has_narrow_floor && is_shared)
+        });
+        self
+    }
+
+    /// Replaces the commitment with one of zero from the month of a `day`. `None` if that would change its terms.
+    pub fn with_renewal(&self, day: Date) -> Option<Deal> {
+        let position = self.clauses.iter().position(|clause| clause["mechanism"] == "commitment")?;
+        let old = &self.clauses[position];
+        let is_plain = old["years"][1].is_null() && ["marketplace", "prorate"].iter().all(|key| old[key].is_null());
+        let renewal = json!({ "id": "renewal", "replaces": old["id"], "years": ["0"], "effective": cycle(day) });
+        let mut deal = Some(self.clone()).filter(|_| is_plain)?;
+        deal.clauses.splice(position..=position, [merged(old, json!({ "until": cycle(day) })), merged(old, renewal)]);
+        Some(deal)
+    }
+
+    /// Leaves out the terms that look at only a share of a period's total (BILLING.md).
+    pub fn without_shares(mut self) -> Deal {
+        let is_by_account = |clause: &Value| {
+            clause["sharing"] == false
+                || clause["per"] == "account"
+                || clause["mechanism"] == "waiver"
+                || is_tiered_rate(clause)
+        };
+        if self.clauses.iter().any(is_by_account) {
+            self.usage.iter_mut().for_each(|usage| usage.account = "lab");
+        }
+        if self.has_unit_price() {
+            return self;
+        }
+        // The allowance of such a plan renews within the month.
+        for plan in self.plans.iter_mut().filter(|plan| plan["anchor"] == "start") {
+            let prices = plan["prices"].as_array_mut().into_iter().flatten().chain(&mut self.prices);
+            prices.filter_map(Value::as_object_mut).for_each(|price| _ = price.remove("round_units"));
+        }
+        self.without_introductory_discounts()
+    }
+
+    /// Whether each call costs the same.
+    fn has_unit_price(&self) -> bool {
+        let keys = ["minimum", "maximum", "round_units", "per_record", "records"];
+        let is_by_unit = |price: &Value| price["model"] == "per_unit" && keys.iter().all(|key| price[key].is_null());
+        self.plan_price().into_iter().chain(&self.prices[..1]).all(is_by_unit)
+    }
+
+    /// The positions of the clauses that can have a successor. No later term may look at a share of what they take off.
+    pub fn replaceable_clauses(&self) -> impl Iterator<Item = usize> {
+        let has = |test: &dyn Fn(&Value) -> bool| self.clauses.iter().any(test);
+        let is_narrow = |clause: &Value| {
+            !is_of(clause, &["private_rate", "usage_commitment"])
+                && clause["kind"] != "service"
+                && ["scope", "exclude", "marketplace", "trigger"].iter().any(|key| !clause[key].is_null())
+        };
+        let (has_waiver, has_tiers) = (has(&|clause| is_of(clause, &["waiver"])), has(&is_tiered_rate));
+        let has_narrow_clause = has(&is_narrow);
+        (0..self.clauses.len()).filter(move |position| match &self.clauses[*position] {
+            clause if is_of(clause, &["waiver"]) => {
+                self.has_unit_price() && !has_tiers && self.prices[0]["changes"].is_null()
+            }
+            clause if is_tiered_rate(clause) => !has_waiver,
+            clause if is_of(clause, &["volume"]) => !has_narrow_clause,
+            clause => !is_total(clause),
+        })
+    }
+
     /// Its documents and usage, and the documents that only its `twin` has.
     pub fn compared_with(&self, twin: &Deal) -> String {
         let (text, twin) = (self.to_string(), twin.to_string());
@@ -159,19 +259,22 @@ fn read<D: DeserializeOwned>(value: &Value) -> Result<D, String> {
     serde_json::from_str(&value.to_string()).map_err(|error| format!("{error}: {value}"))
 }
 
+pub fn is_of(clause: &Value, mechanisms: &[&str]) -> bool {
+    mechanisms.iter().any(|mechanism| clause["mechanism"] == *mechanism)
+}
+
+fn is_tiered_rate(clause: &Value) -> bool {
+    is_of(clause, &["private_rate"]) && clause["tiers"].is_array()
+}
+
 /// Whether a clause is a total, which a successor would grant or charge again.
-pub fn is_total(clause: &Value) -> bool {
+fn is_total(clause: &Value) -> bool {
     matches!(clause["mechanism"].as_str(), Some("credit" | "prepayment" | "commitment"))
         || ["lasting", "once", "carry_over"].iter().any(|key| clause[key] == true)
 }
 
 pub fn cycle(day: Date) -> String {
     day.strftime("%Y-%m").to_string()
-}
-
-/// A day after the first month.
-pub fn some_day(rng: &mut SmallRng) -> Date {
-    START + rng.random_range(1..MONTHS).months() + rng.random_range(0..28).days()
 }
 
 pub fn merged(document: &Value, changes: Value) -> Value {

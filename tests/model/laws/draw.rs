@@ -7,13 +7,24 @@ use reckoner_model::draw::words::{chance, one};
 use reckoner_model::model::series::list;
 use serde_json::{Value, json};
 
-use crate::deal::{Deal, MONTHS, START, Usage, merged};
+use crate::deal::{Deal, MONTHS, SKUS, START, Usage, merged};
 
 pub fn deal(rng: &mut SmallRng) -> Deal {
-    let prices = Vec::from(["calls", "jobs"].map(|sku| price(rng, sku)));
+    let mut prices = Vec::from(SKUS.map(|sku| price(rng, sku)));
     let mut plans = Vec::from_iter(chance(rng, 50).then(|| plan(rng)));
+    if chance(rng, 20) {
+        let position = rng.random_range(0..SKUS.len());
+        prices[position] = special_price(rng, SKUS[position]);
+        if ["records", "prorate"].iter().any(|key| !prices[0][key].is_null()) {
+            plans.iter_mut().for_each(|plan| plan["allowances"] = json!([]));
+        }
+        let of_plan = plans.first_mut().and_then(|plan| plan["prices"].get_mut(position));
+        if let Some(price) = of_plan.filter(|_| prices[0]["reached_by"].is_null()) {
+            *price = prices[0].clone();
+        }
+    }
     let subscription = plans.first().map(|_| {
-        let seats = json!({ "from": START + rng.random_range(20..60).days(), "seats": "5" });
+        let seats = json!({ "from": START + rng.random_range(20..59).days(), "seats": "5" });
         let (from, changes) = (START + one(rng, &[0, 0, 9, 19]).days(), some(rng, seats));
         json!({ "id": "main", "plan": "basic", "seats": one(rng, &["1", "3"]), "from": from, "changes": changes })
     });
@@ -67,6 +78,7 @@ fn price(rng: &mut SmallRng, sku: &str) -> Value {
         json!({ "model": "stairstep", "tiers": [{ "up_to": "2000", "flat": "100" }, { "flat": "300" }] }),
         json!({ "model": "package", "package": package, "rate": "40" }),
         json!({ "model": "percentage", "percent": "7" }),
+        with(rng, 50, json!({ "model": "dynamic" }), [json!({ "multiplier": "0.12" })]),
     ];
     let limit = one(
         rng,
@@ -88,6 +100,26 @@ fn price(rng: &mut SmallRng, sku: &str) -> Value {
     with(rng, 12, price, rare)
 }
 
+/// Prices that cannot be combined with the usual options.
+fn special_price(rng: &mut SmallRng, sku: &str) -> Value {
+    let records = with(rng, 50, json!({ "minimum": "2", "maximum": "150" }), [json!({ "free": 1 })]);
+    let by_jobs = json!([{ "meter": "jobs", "up_to": ["2000"] }]);
+    let tiers = json!([{ "up_to": "1000", "rate": "0.10" }, { "rate": "0.04" }]);
+    let change = json!({ "from": START + rng.random_range(1..80).days(), "rate": "0.07" });
+    let prices = [
+        json!({ "model": "per_unit", "rate": "0.10", "records": records }),
+        json!({ "model": "per_unit", "rate": "0.10", "changes": [change] }),
+        match sku {
+            "calls" => {
+                json!({ "model": "volume", "tiers": [{ "rate": "0.10" }, { "rate": "0.05" }], "reached_by": by_jobs })
+            }
+            _ => json!({ "model": "per_unit", "rate": "0.01", "payout": true }),
+        },
+        json!({ "model": "graduated", "tiers": tiers, "prorate": "ladder" }),
+    ];
+    merged(one(rng, &prices), json!({ "id": sku }))
+}
+
 fn plan(rng: &mut SmallRng) -> Value {
     let (period, factor) = *one(rng, &[("month", 1), ("month", 1), ("year", 12)]);
     let timing = with(rng, 50, json!({ "period": period }), [json!({ "in": "advance" })]);
@@ -97,7 +129,8 @@ fn plan(rng: &mut SmallRng) -> Value {
     let tiers = json!([{ "up_to": "2", "amount": (20 * factor).to_string() }, { "amount": (10 * factor).to_string() }]);
     let tiered = json!({ "id": "seat", "per_seat": true, "model": one(rng, &["graduated", "volume"]), "tiers": tiers });
     let seat = if chance(rng, 25) { merged(&timing, tiered) } else { seat };
-    let base = with(rng, 15, base, [json!({ "prorate": "time" })]);
+    let proration = [json!({ "prorate": "time" }), json!({ "prorate": "days", "days": 30 * factor })];
+    let base = if chance(rng, 25) { merged(&base, one(rng, &proration).clone()) } else { base };
     let set_up = json!({ "id": "set-up", "amount": "50", "period": "once" });
     let fees = [vec![base], some(rng, seat), some(rng, set_up)].concat();
 
@@ -128,7 +161,7 @@ fn plan(rng: &mut SmallRng) -> Value {
         "allowances": some(rng, allowance), "prices": some(rng, price), "discounts": discounts,
     });
     let entitlements = json!({ "features": { "sso": true }, "caps": [{ "id": "budget", "spend": "100" }] });
-    let plan = with(rng, 20, plan, [entitlements]);
+    let plan = with(rng, 15, plan, [entitlements, json!({ "months": 2 })]);
     let trial = with(rng, 40, json!({ "trial_days": 14 }), [json!({ "trial": { "free_skus": ["calls"] } })]);
     with(
         rng,
@@ -136,6 +169,18 @@ fn plan(rng: &mut SmallRng) -> Value {
         plan,
         [trial, json!({ "anchor": "start" }), json!({ "notice_days": 30 }), json!({ "for": "renewal" })],
     )
+}
+
+/// A clause with the defaults that the file reader writes into a floor.
+pub fn floor(mechanism: &str, terms: Value) -> Value {
+    let defaults = match mechanism {
+        "minimum" => json!({ "per": "customer", "counts_fees": true }),
+        "usage_commitment" => json!({ "discount_true_up": true }),
+        "commitment" => json!({ "counts_fees": true, "on_end": "term" }),
+        "percent_fee" => json!({ "only_if_used": false }),
+        _ => json!({}),
+    };
+    merged(&merged(&defaults, json!({ "mechanism": mechanism })), terms)
 }
 
 fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
@@ -151,6 +196,10 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
     let fee_tiers = json!({ "tiers": ladder("percent", "400", ["10", "5"]) });
 
     let owner = json!({ "account": "lab", "sharing": false });
+    let each = |only_if_used: bool| json!({ "per": "payer", "only_if_used": only_if_used });
+    let owing = one(rng, &[json!({ "payer": "acme" }), each(false), each(true)]).clone();
+    let second_year =
+        json!({ "starts": "2025-03", "years": ["2000", "1500"], "percent": "0", "percent_by_year": ["5", "8"] });
     let top_up = json!({ "purchase": true, "auto_top_up": { "below": "10", "amount": "100" } });
 
     let kinds = [
@@ -163,7 +212,7 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
         (
             "usage_commitment",
             json!({ "amount": "500", "true_up": true }),
-            vec![scope.clone(), json!({ "overage_factor": "1.2" })],
+            vec![scope.clone(), json!({ "overage_factor": "1.2" }), json!({ "discount_true_up": false })],
         ),
         (
             "waiver",
@@ -208,7 +257,7 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
         (
             "minimum",
             json!({ "amount": "400" }),
-            vec![scope.clone(), customer.clone(), json!({ "payer": "acme" }), json!({ "carry_over": true })],
+            vec![scope.clone(), owing, json!({ "carry_over": true }), json!({ "counts_fees": false })],
         ),
         ("maximum", json!({ "amount": "700" }), vec![exclude, customer]),
         (
@@ -233,7 +282,9 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
             vec![
                 json!({ "credits_reduce": true }),
                 json!({ "marketplace": jobs, "marketplace_share": "0.5" }),
-                json!({ "own_bill": false, "prorate": true }),
+                json!({ "own_bill": false, "prorate": true, "on_end": "elapsed" }),
+                second_year,
+                json!({ "rollover": "0.2", "carry_surplus": true }),
             ],
         ),
         ("tax", json!({ "rates": [{ "name": "VAT", "percent": "20" }] }), vec![json!({ "included": true })]),
@@ -245,7 +296,7 @@ fn clauses(rng: &mut SmallRng, percent: u32) -> Vec<Value> {
     ];
     let mut clauses = Vec::new();
     for (number, (mechanism, terms, options)) in kinds.into_iter().enumerate() {
-        let clause = merged(&terms, json!({ "id": format!("{mechanism}-{number}"), "mechanism": mechanism }));
+        let clause = merged(&floor(mechanism, terms), json!({ "id": format!("{mechanism}-{number}") }));
         clauses.extend(chance(rng, percent).then(|| with(rng, 35, clause, options)));
     }
     clauses

@@ -10,16 +10,12 @@ use serde_json::Value;
 use crate::deal::START;
 use crate::draw;
 
-/// The fields that no deal has, because a law does not hold for them (BILLING.md) or they need other meters.
-const NOT_DRAWN: &str = "
-    fees.days plan.months prices.changes prices.multiplier prices.payout prices.prorate prices.reached_by prices.records";
-
 fn keys(document: &Value) -> impl Iterator<Item = &String> {
     document.as_object().into_iter().flat_map(|fields| fields.keys())
 }
 
 #[test]
-fn every_field_is_drawn_or_listed() {
+fn every_field_is_drawn() {
     let schemas =
         [include_str!("../../../client/schemas/plan.json"), include_str!("../../../client/schemas/contract.json")];
     let [plan, contract] = schemas.map(|text| serde_json::from_str::<Value>(text).unwrap());
@@ -36,8 +32,10 @@ fn every_field_is_drawn_or_listed() {
     for deal in (0..2_000).map(|seed| draw::deal(&mut SmallRng::seed_from_u64(seed))) {
         // Successors have the dates.
         let twin = (!deal.clauses.is_empty()).then(|| deal.with_successor(0, START, Value::Null));
+        let twins = Vec::from_iter(twin.into_iter().chain(deal.with_renewal(START)));
         let mut documents =
-            Vec::from_iter(twin.iter().flat_map(|twin| &twin.clauses).map(|clause| ("clauses", clause)));
+            Vec::from_iter(twins.iter().flat_map(|twin| &twin.clauses).map(|clause| ("clauses", clause)));
+        documents.extend(deal.prices.iter().map(|price| ("prices", price)));
         for plan in &deal.plans {
             documents.push(("plan", plan));
             documents.extend(lists.iter().flat_map(|(name, _)| list(plan, name).iter().map(|entry| (*name, entry))));
@@ -46,5 +44,5 @@ fn every_field_is_drawn_or_listed() {
             keys(document).for_each(|key| _ = missing.remove(&format!("{name}.{key}")));
         }
     }
-    assert_eq!(missing, NOT_DRAWN.split_whitespace().map(str::to_owned).collect());
+    assert!(missing.is_empty(), "no deal has {missing:?}");
 }

@@ -5,6 +5,7 @@ mod better;
 mod deal;
 mod draw;
 mod fields;
+mod floors;
 mod past;
 mod same;
 
@@ -13,6 +14,7 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use reckoner_model::sample;
 use reckoner_shard::base::money::Money;
+use serde_json::{Value, json};
 
 /// The deals of each form of a law, in a whole run.
 const DEALS: u64 = 1_000;
@@ -29,16 +31,22 @@ fn check(law: Total, twins: impl Fn(Deal, &mut SmallRng) -> Option<[Deal; 2]>) {
     let (mut checked, mut broken) = (0, Vec::new());
     for seed in sample::seeds(DEALS) {
         let rng = &mut SmallRng::seed_from_u64(seed);
-        let Some([first, second]) = twins(draw::deal(rng), rng) else { continue };
-        let [before, after] =
-            [&first, &second].map(|deal| deal.total().unwrap_or_else(|why| panic!("seed {seed}: {why}")));
+        let Some([first, second]) = twins(draw::deal(rng).without_shares(), rng) else { continue };
+        let (before, after) = match (first.total(), second.total()) {
+            (Ok(before), Ok(after)) => (before, after),
+            (Err(why), _) | (_, Err(why)) => {
+                broken.push((seed, why));
+                continue;
+            }
+        };
         let excess = match law {
             Total::Equal => (after.0 - before.0).abs(),
             Total::NoHigher => after.0 - before.0,
         };
-        // Prorated amounts are rounded in their twelfth decimal, and each bill's taxes to cents.
-        let is_taxed = first.clauses.iter().any(|clause| clause["mechanism"] == "tax");
-        if excess > if is_taxed { Money::ONE.0 / 100 * i128::from(MONTHS) } else { Money::ONE.0 / 1_000_000 } {
+        // Prorated amounts are rounded in their twelfth decimal, and each bill's taxes to its currency.
+        let has = |key: &str, value: Value| first.clauses.iter().any(|clause| clause[key] == value);
+        let unit = if has("decimals", json!(0)) { 2 * Money::ONE.0 } else { Money::ONE.0 / 100 };
+        if excess > if has("mechanism", json!("tax")) { unit * i128::from(MONTHS) } else { Money::ONE.0 / 1_000_000 } {
             broken.push((seed, format!("{before} became {after}\n{}", second.compared_with(&first))));
         }
         checked += 1;

@@ -5,7 +5,7 @@ use rand::rngs::SmallRng;
 use reckoner_model::draw::words::{chance, one};
 use serde_json::{Value, json};
 
-use crate::deal::{Deal, scaled, some_day};
+use crate::deal::{Deal, scaled};
 use crate::{Total, check};
 
 fn used_before(mut deal: Deal, day: Date) -> Deal {
@@ -14,7 +14,7 @@ fn used_before(mut deal: Deal, day: Date) -> Deal {
 }
 
 fn change_plan(deal: Deal, rng: &mut SmallRng, changes: Value) -> Option<[Deal; 2]> {
-    let day = some_day(rng);
+    let day = deal.some_day(rng);
     let deal = used_before(deal, day);
     Some([if chance(rng, 50) { deal.with_version(day, changes) } else { deal.with_switch(day, changes) }?, deal])
 }
@@ -30,8 +30,8 @@ fn other_rates_and_another_maximum_in_a_plan() {
 #[test]
 fn another_allowance_for_the_same_fees() {
     check(Total::Equal, |deal, rng| {
-        // The end of the contract would lower the fees of a month that began on another day.
-        let plan = deal.plans.first().filter(|plan| plan["anchor"].is_null())?;
+        // The end of the contract or of a fixed term would lower the fees of the allowance's period.
+        let plan = deal.plans.first().filter(|plan| plan["anchor"].is_null() && plan["months"].is_null())?;
         let allowances = scaled(&plan["allowances"], &["units"], one::<&str>(rng, &["0.1", "10"]));
         change_plan(deal, rng, json!({ "allowances": allowances }))
     });

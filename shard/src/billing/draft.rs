@@ -11,7 +11,7 @@ use super::adjustments::tallies::ReturnedTally;
 use super::body::bill::{BalanceChange, Line, Source};
 use super::clauses::derived::{DerivedLine, derived};
 use super::clauses::subjects::subject_of;
-use super::floors::counting::TrueUp;
+use super::floors::true_up::TrueUp;
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::rating::attribute::{prorata, prorata_steps};
 use super::rating::usage_stage::{ChargeReason, PricedSeries};

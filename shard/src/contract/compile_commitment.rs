@@ -105,7 +105,7 @@ impl Compiler<'_> {
         percents.iter().take(years).enumerate().map(|(year, text)| self.share(text, &path.index(year))).collect()
     }
 
-    /// A renewal reads the terms of the commitment that it replaces in its first cycle. Later versions do not need them.
+    /// A renewal reads the terms of the commitment that it replaces in its first cycle, and in no later one.
     pub(super) fn check_renewals(&mut self, clauses: &[Clause]) {
         let mut replaced = BTreeSet::new();
         for (index, clause) in clauses.iter().enumerate() {

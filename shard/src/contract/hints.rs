@@ -1,9 +1,9 @@
 //! What is valid and may not be meant, told with what a bill would say. Only `validate` shows hints: whoever means it
 //! so is not told again by every other command.
 
+use super::coverage::Coverage;
 use super::document::ContractDocument;
 use super::document_scope::TierModel;
-use super::floor::Coverage;
 use super::steps::Steps;
 use super::subscription::{PlanSubscription, SubscribedItem};
 use super::tax::TaxRate;

@@ -15,6 +15,7 @@ mod compile_discounts;
 mod compile_grants;
 mod compile_sellers;
 pub mod conflicts;
+pub mod coverage;
 pub mod credit;
 pub mod currency;
 pub mod document;

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::stored_bills::{FoldUnavailable, body, cached_body, content};
 use bytes::Bytes;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
@@ -21,7 +22,7 @@ use reckoner_shard::billing::sales::Sale;
 use reckoner_shard::machine::authorization::pending::PendingUsage;
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::machine::invoicing::fold_source::{ExpectedPostings, FoldSource, NoSource, RunDocuments};
+use reckoner_shard::machine::invoicing::fold_source::{ExpectedPostings, FoldSource, RunDocuments};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs as _;
 use reckoner_shard::placement::slot_of;
@@ -30,10 +31,6 @@ use super::older_true_ups;
 use crate::base::workers;
 use crate::peers::resources::Resources;
 use crate::peers::{blobs, contents, history};
-use crate::store::bills::BillStore as _;
-
-/// Rating a customer with larger bills takes much longer than reading them.
-const CACHED_BILL_BYTES_MAX: usize = 16 << 10;
 
 /// What of a cycle is to be folded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +41,8 @@ pub enum FoldScope {
     Now,
     /// The same, with only the earlier bills that balances and quotes depend on.
     Balances,
+    /// The same as `Now`, with all that the end of a running contract year would count.
+    Forecast,
 }
 
 /// Everything that the bills of a cycle are computed from.
@@ -56,24 +55,6 @@ pub struct Source {
     pub cause: Option<Cause>,
     /// The bills that the run voids.
     pub voided: Vec<BillBody>,
-}
-
-/// Why there is no source.
-#[derive(Clone, Debug)]
-pub enum FoldUnavailable {
-    /// There will be none.
-    Refused(Refusal),
-    Catalogue(Hash),
-    Content(ContentId),
-}
-
-impl From<NoSource> for FoldUnavailable {
-    fn from(why: NoSource) -> Self {
-        match why {
-            NoSource::Refused(refusal) => FoldUnavailable::Refused(refusal),
-            NoSource::BlobMissing(hash) => FoldUnavailable::Catalogue(hash),
-        }
-    }
 }
 
 impl Source {
@@ -267,7 +248,7 @@ fn cached_lines(resources: &Resources, cycles: &Cycles, cycle: CycleId, wanted: 
     let lines = |hash: &Hash| Some(resources.parsed_bills.get(hash)?.lines.len());
     match wanted {
         _ if cycle < cycles.open => None,
-        FoldScope::Due => None,
+        FoldScope::Due | FoldScope::Forecast => None,
         FoldScope::Now => cycles.rated_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
         FoldScope::Balances => cycles.balance_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
     }
@@ -334,7 +315,7 @@ pub fn gather(
         fold.earlier = cycles.balance_documents(cycle).map(|(_, bill)| bill.content()).collect();
     }
     if wanted != FoldScope::Balances {
-        older_true_ups::count(resources, view, &mut fold)?;
+        older_true_ups::count(resources, view, &mut fold, wanted == FoldScope::Forecast)?;
     }
     // A new bill names the earlier ones, so they must be intact on disk.
     let read = if wanted == FoldScope::Due { body } else { cached_body };
@@ -383,55 +364,4 @@ pub fn sales(resources: &Resources, view: &View, bodies: &[BillBody]) -> Result<
         sales.extend(view.sales_of(own, &catalogue, exchange.as_ref()).into_iter().map(|sale| (at, sale)));
     }
     Ok(sales)
-}
-
-/// A bill's body from this node's disk.
-pub(super) fn body(
-    resources: &Resources,
-    view: &View,
-    root: &AccountId,
-    cycle: CycleId,
-    hash: Hash,
-) -> Result<BillBody, FoldUnavailable> {
-    decode(&content(resources, view, root, cycle, hash)?)
-}
-
-/// The same from memory, if it was read recently.
-fn cached_body(
-    resources: &Resources,
-    view: &View,
-    root: &AccountId,
-    cycle: CycleId,
-    hash: Hash,
-) -> Result<BillBody, FoldUnavailable> {
-    if let Some(cached) = resources.parsed_bills.get(&hash) {
-        return Ok(BillBody::clone(&cached));
-    }
-    let bytes = content(resources, view, root, cycle, hash)?;
-    let body = decode(&bytes)?;
-    if bytes.len() <= CACHED_BILL_BYTES_MAX {
-        resources.parsed_bills.offer(hash, || (Arc::new(body.clone()), bytes.len()));
-    }
-    Ok(body)
-}
-
-pub(super) fn decode(bytes: &[u8]) -> Result<BillBody, FoldUnavailable> {
-    // Its hash is right, so it was written by a program that knows more.
-    codec::decode(bytes)
-        .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
-}
-
-pub(super) fn content(
-    resources: &Resources,
-    view: &View,
-    root: &AccountId,
-    cycle: CycleId,
-    hash: Hash,
-) -> Result<Bytes, FoldUnavailable> {
-    if let Some(bytes) = view.recalled_contents.get(&hash) {
-        return Ok(bytes.clone().into());
-    }
-    let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
-    // What is damaged is fetched anew.
-    resources.bills.get(&id).ok().flatten().ok_or(FoldUnavailable::Content(id))
 }

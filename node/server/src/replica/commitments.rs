@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::stored_bills::FoldUnavailable;
 use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -14,6 +15,7 @@ use reckoner_shard::machine::invoicing::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 
 use super::billing::{self, FoldScope, Source, UnbilledUsage};
+use super::older_true_ups;
 use crate::base::workers;
 use crate::peers::resources::Resources;
 
@@ -83,14 +85,18 @@ async fn source_of(
     cycle: CycleId,
 ) -> Result<Source, Refusal> {
     if !matches!(view.cycle_status(root, cycle)?, Status::Ahead | Status::Never) {
-        return billing::source_alone(resources, view, root, cycle, FoldScope::Now).await;
+        return billing::source_alone(resources, view, root, cycle, FoldScope::Forecast).await;
     }
     loop {
         let (view, root, here) = (view.clone(), root.clone(), resources.clone());
-        let gather = move || view.future_source(&root, cycle, here.catalogues.as_ref());
+        let gather = move || -> Result<_, FoldUnavailable> {
+            let mut fold = view.future_source(&root, cycle, here.catalogues.as_ref())?;
+            older_true_ups::count(&here, &view, &mut fold, true)?;
+            Ok(fold)
+        };
         match workers::run(resources.workers.as_ref(), gather).await.map_err(exhausted)? {
             Ok(fold) => return Ok(Source { fold, earlier: Vec::new(), cause: None, voided: Vec::new() }),
-            Err(missing) => Box::pin(billing::supply(resources, missing.into())).await?,
+            Err(missing) => Box::pin(billing::supply(resources, missing)).await?,
         }
     }
 }

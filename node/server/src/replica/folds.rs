@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use super::stored_bills::FoldUnavailable;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use reckoner_sdk::task;
@@ -32,7 +33,7 @@ use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::billing::{self, FoldScope, FoldUnavailable};
+use super::billing::{self, FoldScope};
 use crate::base::workers::{self, SMALL_FOLD_MAX};
 use crate::peers::contents;
 use crate::peers::resources::Resources;

@@ -16,3 +16,4 @@ pub mod plain_folds;
 pub mod registry;
 mod scrub;
 pub mod shard;
+pub mod stored_bills;

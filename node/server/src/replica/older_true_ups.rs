@@ -13,17 +13,22 @@ use reckoner_shard::machine::invoicing::history::{HistoryPage, read_record};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
-use super::billing::{FoldUnavailable, body, content, decode};
+use super::stored_bills::{FoldUnavailable, body, content, decode};
 use crate::peers::history::CyclesWith;
 use crate::peers::resources::Resources;
 
-/// Adds them to a source that settles such a year. Blocks on the disk.
-pub(super) fn count(resources: &Resources, view: &View, fold: &mut FoldSource) -> Result<(), FoldUnavailable> {
+/// Adds them to a source that settles such a year, or that `forecasts` its end. Blocks on the disk.
+pub(super) fn count(
+    resources: &Resources,
+    view: &View,
+    fold: &mut FoldSource,
+    forecasts: bool,
+) -> Result<(), FoldUnavailable> {
     let FoldSource { hierarchy, cycle, catalogue, contract: Some(rated), balances, machine, .. } = fold else {
         return Ok(());
     };
     let root = &hierarchy.root;
-    let years = settled_years(&rated.contract, *cycle, hierarchy.end_in(*cycle).is_some());
+    let years = settled_years(&rated.contract, *cycle, forecasts || hierarchy.end_in(*cycle).is_some());
     for year in years.into_iter().filter(|_| Rules::of(*machine).settles_floors_together) {
         let first = year.begins.max(view.cycles(root).map_err(FoldUnavailable::Refused)?.first);
         for earlier in (first.ordinal()..cycle.ordinal()).filter_map(CycleId::from_ordinal) {

@@ -153,7 +153,8 @@ fn every_clause_says_what_it_did() {
             "11.20 USD: clause c4 fills the fee on 88.00 USD of spend up to its minimum",
             "6.00 USD: clause c5 charges 3 at 2 each",
             "-1.00 USD: clause c6 is a flat line",
-            "27.00 USD: clause c7 charges what is missing of the year's commitment, of which 93.00 USD was met",
+            "27.00 USD: clause c7 charges the shortfall of the contract year from 2023-10 to 2024-09: commitment 120.00 - \
+             spend 93.00 = shortfall 27.00 USD",
             "-1.00 USD: clause c3 takes off 10 percent of 10.00 USD of box that is settled from what was paid in advance",
             "-9.00 USD: clause c3 draws it from what was paid in advance for 10.00 USD of box",
             "2.00 USD: clause c8 \"VAT\" charges 10 percent tax on 20.00 USD of support",

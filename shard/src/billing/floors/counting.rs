@@ -1,25 +1,11 @@
 //! Decides which charges count towards a floor, so that the same promise is paid only once.
 
-use super::missing_usage::MissingUsage;
+use super::true_up::TrueUp;
 use crate::base::money::{Money, Quantity};
 use crate::billing::draft::{Draft, Terms};
-use crate::contract::floor::Coverage;
+use crate::contract::coverage::Coverage;
 use crate::contract::terms::Clause;
 use crate::pricing::order::{Stage, StageSet};
-
-/// A charge that a floor has added to a bill.
-pub(in crate::billing) struct TrueUp<'a> {
-    /// That floor's coverage, then those of the floors that have counted the charge.
-    pub floors: Vec<Coverage<'a>>,
-    /// The missing units of a quantity commitment.
-    pub units: Quantity,
-    /// The usage whose discounts it gets.
-    pub usage: Option<MissingUsage<'a>>,
-    /// Of a commitment: the shortfall of the year, and the amount of the years that an early end cuts off.
-    pub shortfall: Option<(Money, Money)>,
-    /// The shortfall is that of this cycle, and no change of one that another cycle has charged.
-    pub is_settled_here: bool,
-}
 
 impl<'a> Draft<'a> {
     /// The record of the true-up on an item, which is begun if it is new.

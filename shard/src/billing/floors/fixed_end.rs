@@ -5,7 +5,7 @@ use self::Part::{Floors, Others};
 use crate::billing::clauses::charge_names::ChargeNames;
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::input::FoldError;
-use crate::contract::floor::narrowest_first;
+use crate::contract::coverage::narrowest_first;
 use crate::pricing::order::{FIXED_END, Stage, StageSet};
 
 /// The clauses that one of the two steps of a stage applies.

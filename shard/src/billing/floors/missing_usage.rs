@@ -5,26 +5,16 @@
 
 use std::collections::BTreeSet;
 
+use super::true_up::MissingUsage;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Rate};
 use crate::base::time::Timestamp;
 use crate::billing::clauses::subjects::subject_of;
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::rating::usage_stage::ChargeReason;
-use crate::contract::floor::Coverage;
+use crate::contract::coverage::Coverage;
 use crate::contract::scope::Subject;
 use crate::contract::terms::{Clause, Mechanism};
-use crate::pricing::catalogue::SkuIndex;
-use crate::usage::series::SeriesKey;
-
-/// The usage that a true-up stands for.
-#[derive(Clone)]
-pub(in crate::billing) struct MissingUsage<'a> {
-    series: SeriesKey,
-    sku: SkuIndex,
-    payer: &'a AccountId,
-    at: Timestamp,
-}
 
 impl<'a> Terms<'a> {
     /// The usage with the best discounts in a commitment's scope. `None` if the contract has no discount.

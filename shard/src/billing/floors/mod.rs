@@ -8,4 +8,5 @@ mod minimum;
 pub(super) mod missing_usage;
 mod prepaid;
 mod shortfall;
+pub(super) mod true_up;
 pub mod unposted;

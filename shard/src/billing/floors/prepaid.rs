@@ -3,7 +3,7 @@
 use crate::base::money::Money;
 use crate::billing::draft::{Draft, Terms};
 use crate::contract::balance::BalanceKey;
-use crate::contract::floor::Coverage;
+use crate::contract::coverage::Coverage;
 use crate::contract::terms::Clause;
 use crate::pricing::order::Stage;
 

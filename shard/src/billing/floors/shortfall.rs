@@ -18,7 +18,8 @@ use crate::billing::input::FoldError;
 use crate::billing::v3;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::{Commitment, Year, YearSpend};
-use crate::contract::floor::{Coverage, Floor};
+use crate::contract::coverage::Coverage;
+use crate::contract::floor::Floor;
 use crate::contract::terms::Clause;
 use crate::pricing::order::Stage;
 

@@ -13,7 +13,7 @@ use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::draft::{Draft, Terms};
 use crate::billing::invoicing::cycle::post;
 use crate::contract::balance::BalanceKey;
-use crate::contract::floor::Coverage;
+use crate::contract::coverage::Coverage;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::Stage;
@@ -71,6 +71,11 @@ fn floor_of<'l>(bill: &BillBody, line: &'l Line) -> Option<&'l ClauseId> {
 
 fn key(commitment: &ClauseId, cycle: CycleId) -> BalanceKey {
     BalanceKey { period: Some(cycle.period()), ..BalanceKey::memo((SUBJECT, "true_ups"), &[commitment.as_str()]) }
+}
+
+/// The true-ups from older bills that the `balances` of a cycle have for a commitment.
+pub fn older_true_ups(commitment: &ClauseId, cycle: CycleId, balances: &BTreeMap<BalanceKey, Money>) -> Money {
+    balances.get(&key(commitment, cycle)).copied().unwrap_or_default()
 }
 
 /// Adds the true-ups that a cycle's `bills` have counted to the `balances` with which these are verified.

@@ -281,8 +281,8 @@ impl Cycles {
     }
 
     /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
-    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, it used
-    /// what was carried over, or it settled a commitment with a carry or a prepayment.
+    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, it
+    /// used what was carried over, or it settled a commitment with a carry or a prepayment.
     pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
         // All ways in which one fee was paid are one matter, and so is all that a price's year counts.
         let matter = |key: &BalanceKey| match (key.ahead(), key.pool_year()) {

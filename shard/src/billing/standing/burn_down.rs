@@ -8,6 +8,7 @@ use crate::base::time::{CycleId, DAY, Period, Timestamp, YEAR};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::billing::body::bill::{BillBody, drawn};
 use crate::billing::clauses::derived::overflow;
+use crate::billing::floors::unposted::older_true_ups;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::{Commitment, Year, YearSpend};
@@ -122,7 +123,8 @@ fn burn_down(
 ) -> Option<BurnDown> {
     let is_cut_short = stop == Stop::End && !year.closes;
     let year = if is_cut_short { commitment.cut_short(year, last)? } else { year };
-    let before = YearSpend::posted(clause, year.begins, &input.balances);
+    let mut before = YearSpend::posted(clause, year.begins, &input.balances);
+    before.add(older_true_ups(clause, input.cycle, &input.balances), Money::ZERO);
     let mut running = YearSpend::posted(clause, year.begins, postings);
     if is_cut_short {
         // The estimate of the last cycle posts its own shortfall as spend.

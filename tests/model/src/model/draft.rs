@@ -8,13 +8,23 @@ use serde_json::Value;
 use super::balance::paid_by;
 use super::calendar::Cycle;
 use super::charge::same_item;
-use super::clauses::true_ups::TrueUp;
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
 use super::series::{Member, Series, in_force, list, matches, names, number, text};
 use super::tallies::Tallies;
+
+/// A charge that a floor has added.
+#[derive(Clone)]
+pub struct TrueUp {
+    pub item: usize,
+    /// The clause that charged it, then those that have counted it.
+    pub floors: Vec<Value>,
+    pub units: Exact,
+    /// The amount of a shortfall, and whether this cycle settles it.
+    pub shortfall: Option<(Exact, bool)>,
+}
 
 /// By payer, series, SKU and, for a fee, the origin of its lines.
 pub type CreditedCharges = BTreeMap<(String, Series, String, Option<String>), Exact>;

@@ -4,11 +4,12 @@
 use serde_json::{Value, json};
 
 use super::limits::spend;
-use super::true_ups::{self, TrueUp};
+use super::true_ups;
 use super::year::differences;
 use super::year::starts;
 use crate::model::balance::{of_months, of_year};
 use crate::model::calendar::{Cycle, months};
+use crate::model::draft::TrueUp;
 use crate::model::draft::{Draft, Item, in_scope};
 use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
 use crate::model::line::ReturnedCharge;

@@ -2,24 +2,14 @@
 
 use std::cmp::Reverse;
 
-use reckoner_shard::contract::floor::Coverage;
+use reckoner_shard::contract::coverage::Coverage;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use serde_json::{Value, json};
 
-use crate::model::draft::{Draft, granularity, in_scope};
-use crate::model::exact::{Exact, whole};
+use crate::model::draft::{Draft, TrueUp, granularity, in_scope};
+use crate::model::exact::whole;
 use crate::model::series::{list, text};
-
-#[derive(Clone)]
-pub struct TrueUp {
-    pub item: usize,
-    /// The clause that charged it, then those that have counted it.
-    floors: Vec<Value>,
-    pub units: Exact,
-    /// The amount of a shortfall, and whether this cycle settles it.
-    pub shortfall: Option<(Exact, bool)>,
-}
 
 /// Records that a clause has charged an account.
 pub fn note<'d>(draft: &'d mut Draft<'_>, clause: &Value, account: &str) -> &'d mut TrueUp {

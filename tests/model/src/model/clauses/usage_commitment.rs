@@ -4,9 +4,10 @@
 use serde_json::Value;
 
 use super::tiered_rate::{ladders, tier_of};
-use super::true_ups::{self, TrueUp};
+use super::true_ups;
 use super::year::{apply_tiers, tally, to_date};
 use crate::model::draft::Draft;
+use crate::model::draft::TrueUp;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::line::Line;
 use crate::model::pool::parts;

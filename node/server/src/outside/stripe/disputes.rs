@@ -18,9 +18,7 @@ const DISPUTE_SECONDS: i64 = 30;
 
 /// `disputes` and the entries are oldest first.
 pub fn dispute_entries(disputes: &[Value], order: &Order) -> Vec<BookEntry> {
-    let is_withheld =
-        |dispute: &&Value| dispute["status"] == "lost" || (dispute["status"] != "won" && withdrawal(dispute).is_some());
-    let withheld: i64 = disputes.iter().filter(is_withheld).map(|dispute| number(&dispute["amount"])).sum();
+    let withheld: i64 = disputes.iter().map(withheld).sum();
     let stage = |outcome, dispute: &Value| {
         let units = if withheld > 0 { withheld } else { number(&dispute["amount"]) };
         Answer { amount: from_stripe(units, &order.currency), ..Answer::of(outcome) }
@@ -61,6 +59,27 @@ pub fn dispute_entries(disputes: &[Value], order: &Order) -> Vec<BookEntry> {
     entries
 }
 
+/// The part of a dispute's amount that Stripe keeps. The status does not tell, because a dispute that is won in part
+/// counts as lost.
+fn withheld(dispute: &Value) -> i64 {
+    let (amount, status) = (number(&dispute["amount"]), text(&dispute["status"]));
+    let moved = |transaction: &&Value| number(&transaction["amount"]);
+    let created = |transaction: &&Value| number(&transaction["created"]);
+    let Some(taken) = transactions(dispute).iter().filter(|transaction| moved(transaction) < 0).max_by_key(created)
+    else {
+        return if status == "lost" { amount } else { 0 };
+    };
+    let since = transactions(dispute).iter().filter(|transaction| created(transaction) >= created(&taken));
+    let returned: i64 = since.map(|transaction| moved(&transaction).max(0)).sum();
+
+    // The funds of a win can be listed later, or be converted at a new rate.
+    if status == "won" && (returned == 0 || taken["currency"] != dispute["currency"]) {
+        return 0;
+    }
+    let (taken, kept) = (i128::from(-moved(&taken)), i128::from((-moved(&taken) - returned).max(0)));
+    ((i128::from(amount) * kept + taken / 2) / taken) as i64
+}
+
 fn transactions(dispute: &Value) -> &[Value] {
     dispute["balance_transactions"].as_array().map_or(&[], Vec::as_slice)
 }
@@ -90,6 +109,25 @@ mod tests {
             format!("{at} {:?} {}", answer.outcome, answer.fee.unwrap_or_default()).trim().replace("Dispute", "")
         };
         dispute_entries(&[dispute], &order).into_iter().map(describe).collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn the_withheld_amount_follows_the_funds() {
+        for (status, currency, amounts, expected) in [
+            ("lost", "eur", &[-12_000, 3_000][..], 9_000),
+            ("lost", "usd", &[-15_000, 3_750], 9_000),
+            ("lost", "usd", &[-15_000, 15_000, -15_300], 12_000),
+            ("lost", "eur", &[], 12_000),
+            ("won", "eur", &[-12_000, 3_000], 9_000),
+            ("won", "usd", &[-15_000, 14_900], 0),
+            ("under_review", "eur", &[-12_000, 12_000], 0),
+            ("warning_needs_response", "eur", &[], 0),
+        ] {
+            let transaction = |(created, amount)| json!({"created": created, "amount": amount, "currency": currency});
+            let all = Vec::from_iter(amounts.iter().enumerate().map(transaction));
+            let dispute = json!({"amount": 12_000, "currency": "eur", "status": status, "balance_transactions": all});
+            assert_eq!(withheld(&dispute), expected, "{dispute}");
+        }
     }
 
     #[test]

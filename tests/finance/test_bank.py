@@ -42,6 +42,17 @@ class BankTest(ShopTest):
         self.assertIn("1 new", self.load(statement([transfer("A", 80, "McKay-GmbH/0001")], OPBD=0, CLBD=80)))
         self.assertEqual((self.shop.balance("McKay_GmbH"), self.shop.tasks()), (0, []))
 
+    def test_a_returned_debit_is_found_by_its_mandate(self):
+        self.shop.run(f"instruments add giro --debit DE89370400440532013000 {MANDATE}")
+        self.shop.set_clock("2026-10-19T09:00:00")
+        self.shop.await_payment("acme", state="planned")
+        self.debits("first", f"--creditor Shop --iban {ACCOUNT} --creditor-id DE98ZZZ09999999999")
+        details = "<TxDtls><Refs><MndtId>{}</MndtId></Refs><RtrInf><Rsn><Cd>AM04</Cd></Rsn></RtrInf>"
+        returns = [transfer(name, -120).replace("<TxDtls>", details.format(name)) for name in ("M-9", "m-1")]
+        self.load(statement(returns, OPBD=240, CLBD=0))
+        self.shop.await_payment("acme", state="returned")
+        self.assertEqual(self.shop.balance("acme"), 120)
+
     def test_two_payers_are_not_debited_under_one_mandate_id(self):
         add = "instruments add giro --customer McKay_GmbH --debit DE02120300000000202051 --holder McKay --signed 2026-09-01"
         creditor = f"--creditor Shop --iban {ACCOUNT} --creditor-id DE98ZZZ09999999999"

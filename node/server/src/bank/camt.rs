@@ -40,6 +40,8 @@ pub struct StatementEntry {
     /// The bank's own, of the whole entry.
     pub reference: Option<String>,
     pub end_to_end: Option<String>,
+    /// The mandate of a direct debit, in upper case.
+    pub mandate: Option<String>,
     /// The `PmtInfId`, only where the entry is one sum without single transactions.
     pub batch: Option<String>,
     /// Why a payment came back, such as `AM04`; empty for a return or reversal without a code.
@@ -336,6 +338,7 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
         currency: currency.into(),
         reference: None,
         end_to_end: None,
+        mandate: None,
         batch: None,
         return_code: return_code(entry),
         fee: 0,
@@ -418,6 +421,7 @@ fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Res
     let mut part = StatementEntry {
         amount,
         end_to_end: usable(detail.text("Refs/EndToEndId")).map(|id| cut(id, NAME_BYTES_MAX).into()),
+        mandate: usable(detail.text("Refs/MndtId")).map(|id| cut(id, NAME_BYTES_MAX).to_ascii_uppercase()),
         return_code: return_code(detail).or_else(|| sum.return_code.clone()),
         text,
         unbroken,

@@ -95,11 +95,12 @@ async fn ask_all(context: &Arc<Context>, request: FindPayersRequest) -> Result<V
     Ok(replies)
 }
 
-fn mandate_of(payer: &AccountId, instrument: &Instrument) -> Option<PayerMandate> {
+fn mandate_of([customer, payer]: [&AccountId; 2], instrument: &Instrument) -> Option<PayerMandate> {
     let Means::Account(account) = &instrument.means else { return None };
     let (id, signed) = account.mandate.as_ref()?;
     let fingerprint = blake3::hash(format!("{} {signed} {}", account.iban, account.holder).as_bytes());
     Some(PayerMandate {
+        customer: customer.to_string(),
         payer: payer.to_string(),
         id: id.to_ascii_uppercase(),
         fingerprint: fingerprint.as_bytes()[..16].to_vec().into(),
@@ -126,9 +127,11 @@ pub async fn here(context: &Arc<Context>, request: FindPayersRequest) -> Result<
             reply
                 .payers
                 .extend(found.map(|(root, payer)| PayerName { customer: root.to_string(), payer: payer.to_string() }));
-            for ((_, payer), books) in data.books.payers(None).take_while(|_| !ids.is_empty()) {
+            for ((root, payer), books) in data.books.payers(None).take_while(|_| !ids.is_empty()) {
                 let instruments = books.unpack().instruments;
-                let mandates = instruments.iter().filter_map(|instrument| mandate_of(payer, instrument));
+                let mandates = instruments
+                    .iter()
+                    .filter_map(|instrument| mandate_of([data.roots[*root].name(), payer], instrument));
                 reply.mandates.extend(mandates.filter(|mandate| ids.contains(&mandate.id)));
             }
         }

@@ -60,6 +60,7 @@ mod tests {
             ("moved", "D", 7, true),
         ]
         .map(|(payer, id, account, is_new)| PayerMandate {
+            customer: payer.into(),
             payer: payer.into(),
             id: id.into(),
             fingerprint: vec![account].into(),

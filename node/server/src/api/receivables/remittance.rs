@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::base::internal::PayerMandate;
 use reckoner_sdk::proto::{ListPayersRequest, Opening, Payment};
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::money::Money;
@@ -184,6 +185,14 @@ fn words_of(text: &str) -> impl Iterator<Item = &str> {
     text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own))
 }
 
+/// The payer of the mandate that an entry names, unless several payers share it.
+pub fn mandate_holder(entry: &StatementEntry, mandates: &[PayerMandate]) -> Option<CitedBills> {
+    let named = mandates.iter().filter(|mandate| entry.mandate.as_ref() == Some(&mandate.id));
+    let mut holders = BTreeSet::from_iter(named.map(|mandate| (&mandate.customer, &mandate.payer)));
+    let (customer, payer) = holders.pop_first().filter(|_| holders.is_empty())?;
+    Some((payer_in(customer, payer).ok()?, Vec::new()))
+}
+
 /// The payer's payment that an entry takes back, where the bank marks that as a return and names no payment. `taken`
 /// are those of other entries.
 pub async fn payment_reversed(
@@ -201,7 +210,11 @@ pub async fn payment_reversed(
 
     let payments: Vec<Payment> = books.into_iter().flat_map(|own| own.payments).collect();
     let is_open = |payment: &&Payment| {
-        let is_received = payment.route == Route::Bank.word() && payment.state == "received";
+        // A debit can come back before a statement has shown its arrival.
+        let is_received = match own.mandate {
+            Some(_) => !payment.instrument.is_empty() && ["pending", "received"].contains(&payment.state.as_str()),
+            None => payment.state == "received",
+        } && (payment.route.as_str(), payment.direction.as_str()) == (Route::Bank.word(), "in");
         let has_amount = payment.amount.parse() == Ok(Money(amount)) && payment.currency == own.currency;
         is_received && has_amount && payment.id.parse().is_ok_and(|id| !taken.contains(&id))
     };
@@ -215,7 +228,8 @@ pub async fn payment_reversed(
     };
     let named = |payment: &Payment| payment.covers.iter().filter(|item| bills.contains(item) || is_old(item)).count();
     open.retain(|own| bills.is_empty() || own.covers.is_empty() || named(own) > 0);
-    let fit = |payment: &Payment| (named(payment), Reverse(payment.covers.len()));
+    let names_only_mandate = own.mandate.is_some() && bills.is_empty();
+    let fit = |payment: &Payment| (named(payment), Reverse((!names_only_mandate).then_some(payment.covers.len())));
     let best = open.iter().map(|own| fit(own)).max();
     open.retain(|own| Some(fit(own)) == best);
 

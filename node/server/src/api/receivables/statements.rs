@@ -29,7 +29,7 @@ use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
-use crate::routing::payer_search::PayersByKey;
+use crate::routing::payer_search::{self, PayersByKey};
 use crate::routing::shard_client::{self, Freshness};
 
 /// Entries that are finished before the next are begun, so that an import that breaks off leaves few half booked.
@@ -66,6 +66,8 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
         .partition(|(booking, own)| booking.entry.placement.is_none() && own.amount < 0 && own.return_code.is_some());
     let (mut bookings, sources): (Vec<PlacedEntry>, Vec<&StatementEntry>) = others.into_iter().unzip();
     let (mut results, mut taken) = (import_all(context, &bookings).await?, BTreeSet::new());
+    let mandates = reversals.iter().filter_map(|(_, reversal)| reversal.mandate.clone());
+    let mandates = payer_search::find_mandates(context, mandates.collect()).await?;
     for (PlacedEntry { entry, .. }, own) in reversals {
         let is_reversed = |(other, _): &(&&StatementEntry, &PlacedEntry)| {
             let has_reference = own.reference.is_some() && other.reference == own.reference;
@@ -81,7 +83,7 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
             let by_id = || remittance::bills_cited(&own.text, &payers);
             remittance::bills_numbered(own, (&numbers, &payers), &OpeningsByNumber::new(), by_id)
         });
-        let found = match cited.or_else(of_transfer) {
+        let found = match cited.or_else(|| remittance::mandate_holder(own, &mandates)).or_else(of_transfer) {
             Some(bills) => remittance::payment_reversed(context, (own, &entry.id), bills, &taken).await?,
             None => None,
         };

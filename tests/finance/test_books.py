@@ -426,7 +426,8 @@ class TestCombinations(BooksTest):
             self.balances("2026 --currency EUR --rates rates.csv"),
             {
                 "Assets:Cash": "820.00",
-                "Assets:Receivable": "608.00",
+                "Assets:Receivable": "628.00",
+                "Income:ExchangeDifferences": "-20.00",
                 "Income:Sales:Plans": "-300.00",
                 "Liabilities:DeferredRevenue": "-900.00",
                 "Liabilities:Tax:VAT-DE-19": "-228.00",
@@ -435,6 +436,37 @@ class TestCombinations(BooksTest):
         tax = self.rows("tax 2026 --csv", "currency base tax catalogue_currency catalogue_base catalogue_tax")
         self.assertEqual(tax, ["USD 1500.00 285.00 EUR 1200.00 228.00"])
         self.assertEqual(self.table("journal 2026 --only-currency EUR"), [])
+
+    def test_books_in_another_currency_clear(self):
+        """A euro costs 1.10 dollars in October, 1.20 in November and 1.30 from December."""
+        rates = {"2026-10": "1.10", "2026-11": "1.20", "2026-12": "1.30", "2027-01": "1.30"}
+        self.write("rates.csv", "Date,USD,\n" + "".join(f"{month}-01,{rate},\n" for month, rate in rates.items()))
+        convert = "--currency USD --rates rates.csv"
+        self.sign_up("paid", plan="year")
+        self.node.run("customers create credited")
+        self.node.run("bills create --customer credited --reference a --line Workshop 1 1000")
+        self.node.run("customers create prepaid")
+        self.node.run("customers top-up prepaid --id a --amount 100")
+        self.node.run("payments receive --customer prepaid --reference a --amount 119")
+
+        self.advance("2026-11-10")
+        self.node.run("payments receive --customer paid --reference a --amount 1428")
+        self.node.run("bills refund --customer credited --bill credited-0001 --amount 1190 --reason Cancelled")
+        self.use("prepaid", 1000, "2026-11-08")
+        self.node.run("subscriptions end --customer paid --on 2026-12-01")
+        self.advance("2027-01-10")
+        refund = -Decimal(self.node.json("payers show --customer paid")["payers"][0]["balances"][0]["balance"])
+        self.node.run("payments pay-back --customer paid --reference b --by-hand")
+
+        # 1,428 were invoiced at 1.10 and paid at 1.20. The refund reverses a part at 1.10, and is paid at 1.30.
+        balances = {name: Decimal(amount) for name, amount in self.balances(f"2026..2027 {convert}").items()}
+        cleared = ["Assets:Receivable", "Liabilities:Prepayments", "Liabilities:DeferredRevenue"]
+        self.assertEqual([balances.get(account, 0) for account in cleared], [0, 0, 0], balances)
+        self.assertEqual(balances["Income:Sales:Api"], Decimal("-110"))
+        self.assertEqual(balances["Income:Refunds"], Decimal("1100"))
+        loss = refund * Decimal("0.20") - Decimal("142.80")
+        self.assertAlmostEqual(balances["Income:ExchangeDifferences"], loss, delta=Decimal("0.02"))
+        self.assertEqual(self.balances(f"2026-11 {convert}")["Income:ExchangeDifferences"], "-142.80")
 
 
 class TestRandomYears(BooksTest):

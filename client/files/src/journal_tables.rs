@@ -5,7 +5,8 @@ use std::path::Path;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AccountMapping, JournalRate};
 
-use super::input::OpenInput;
+use super::input::{Input, OpenInput};
+use super::reference_rates::{ConvertedJournal, reference_rates};
 use super::table::cells::{Role, cell};
 use super::table::headings::{FieldNames, is_alike, listed};
 use super::table::numbers::{DecimalMark, read_number};
@@ -18,20 +19,28 @@ const ROWS_MAX: usize = 100_000;
 
 /// A table with the columns `account` and `number`.
 pub fn account_mapping(path: &Path, options: &TableOptions) -> Result<Vec<AccountMapping>, Error> {
-    read(path, ["account", "number"], options, |reader, columns| {
+    read(&OpenInput::new(path)?.read_table(options)?, ["account", "number"], options, |reader, columns| {
         let mut row = AccountMapping::default();
         [row.account, row.number] = columns.map(|at| cell(reader.cells(), at).to_owned());
         Ok(row)
     })
 }
 
-/// A table with the columns `day`, `currency` and `rate`.
-pub fn exchange_rates(path: &Path, options: &TableOptions, decimal_comma: bool) -> Result<Vec<JournalRate>, Error> {
+/// A table with the columns `day`, `currency` and `rate`, or the reference rates of the European Central Bank.
+pub fn exchange_rates(
+    path: &Path,
+    (options, decimal_comma): (&TableOptions, bool),
+    journal: ConvertedJournal<'_>,
+) -> Result<Vec<JournalRate>, Error> {
+    let input = OpenInput::new(path)?.read_table(options)?;
     let (times, mark) = (
         TimeReader::new(options.time_format.clone(), options.zone.clone()),
         DecimalMark::chosen(decimal_comma, options.decimal_point),
     );
-    read(path, ["day", "currency", "rate"], options, |reader, [day, currency, rate]| {
+    if let Some(rates) = reference_rates(&input, options, (&times, mark), journal)? {
+        return Ok(rates);
+    }
+    read(&input, ["day", "currency", "rate"], options, |reader, [day, currency, rate]| {
         let (mut row, text) = (JournalRate::default(), cell(reader.cells(), rate));
         (row.day, row.currency) =
             (times.read_day(cell(reader.cells(), day))?, cell(reader.cells(), currency).to_uppercase());
@@ -45,12 +54,11 @@ pub fn exchange_rates(path: &Path, options: &TableOptions, decimal_comma: bool) 
 
 /// All columns are required, and any others are ignored. `row_of` gets the positions of the columns.
 fn read<const N: usize, R>(
-    path: &Path,
+    input: &Input,
     columns: [&str; N],
     options: &TableOptions,
     row_of: impl Fn(&TableReader, [usize; N]) -> Result<R, String>,
 ) -> Result<Vec<R>, Error> {
-    let input = OpenInput::new(path)?.read_table(options)?;
     let field_of = |heading: &str| columns.iter().find(|column| is_alike(column, heading)).map(ToString::to_string);
     let names = FieldNames { known: &columns, field_of: &field_of, renamed: Vec::new() };
     let expected = ExpectedHeader { is_known: &|heading| names.is_known(heading), enough: N };
@@ -114,8 +122,42 @@ mod tests {
     #[test]
     fn an_ambiguous_rate_is_not_guessed() {
         let (table, options) = (file("day;currency;rate\n2026-12-01;gbp;1,155\n"), TableOptions::default());
-        assert!(exchange_rates(table.path(), &options, false).unwrap_err().to_string().contains("ambiguous"));
-        let row = exchange_rates(table.path(), &options, true).unwrap().remove(0);
+        assert!(
+            exchange_rates(table.path(), (&options, false), journal("EUR"))
+                .unwrap_err()
+                .to_string()
+                .contains("ambiguous")
+        );
+        let row = exchange_rates(table.path(), (&options, true), journal("EUR")).unwrap().remove(0);
         assert_eq!([row.day, row.currency, row.rate], ["2026-12-01", "GBP", "1.155"]);
+    }
+
+    fn journal(currency: &str) -> ConvertedJournal<'_> {
+        ConvertedJournal { currency, first_day: "2026-01-01".parse().unwrap() }
+    }
+
+    #[test]
+    fn reference_rates_are_read_as_published() {
+        let read = |path: &Path, currency| {
+            let rows = exchange_rates(path, (&TableOptions::default(), false), journal(currency));
+            let texts =
+                |rows: Vec<JournalRate>| rows.into_iter().map(|row| [row.day, row.currency, row.rate].join(" "));
+            rows.map_or_else(|error| error.to_string(), |rows| Vec::from_iter(texts(rows)).join(", "))
+        };
+        let history = "Date,USD,CYP,GBP,\n2026-01-05,1.25,N/A,0.8,\n1999-01-04,1.1789,0.58231,0.7111,\n";
+        let of_one_day = "Date, USD, GBP, \n05 January 2026, 1.25, 0.8, \n";
+        for text in [history, of_one_day] {
+            let zipped = file("");
+            let mut archive = zip::ZipWriter::new(zipped.as_file());
+            archive.start_file("eurofxref.csv", zip::write::SimpleFileOptions::default()).unwrap();
+            std::io::Write::write_all(&mut archive, text.as_bytes()).unwrap();
+            archive.finish().unwrap();
+            for table in [file(text), zipped] {
+                assert_eq!(read(table.path(), "EUR"), "2026-01-05 USD 0.8, 2026-01-05 GBP 1.25");
+                assert_eq!(read(table.path(), "GBP"), "2026-01-05 USD 0.64, 2026-01-05 EUR 0.8");
+                assert!(read(table.path(), "CHF").contains("no column CHF"));
+            }
+        }
+        assert!(read(file("Date,USD,GBP\n2026-01-05,0,1\n").path(), "EUR").contains("line 2"));
     }
 }

@@ -25,6 +25,7 @@ pub mod old_bill;
 pub mod originals;
 #[doc(hidden)]
 pub mod partition;
+pub mod reference_rates;
 pub mod replay;
 pub mod rows;
 pub mod schema;

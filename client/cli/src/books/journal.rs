@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use reckoner_files::journal_tables::{account_mapping, exchange_rates};
+use reckoner_files::reference_rates::ConvertedJournal;
 use reckoner_files::table::options::TableOptions;
 use reckoner_render::books::period::DayRange;
 use reckoner_render::books::reports::Books;
@@ -38,7 +39,8 @@ pub struct JournalArguments {
     /// Convert all amounts to this currency
     #[arg(long, value_name = "CODE")]
     currency: Option<String>,
-    /// Table with the columns `day`, `currency` and `rate`: the value of one unit of that currency in --currency
+    /// Table with the columns `day`, `currency` and `rate`: the value of one unit of that currency in --currency. Or
+    /// the reference rates of the European Central Bank, as CSV or ZIP
     #[arg(long, value_name = "FILE", requires = "currency")]
     rates: Option<PathBuf>,
     /// Export only the postings in this currency
@@ -67,7 +69,9 @@ pub async fn export(client: &Client, arguments: JournalArguments, out: &Out) -> 
         request.accounts = account_mapping(path, &arguments.table)?;
     }
     if let Some(path) = &arguments.rates {
-        request.rates = exchange_rates(path, &arguments.table, arguments.decimal_comma)?;
+        let first_day = arguments.period.parse::<DayRange>()?.first;
+        let journal = ConvertedJournal { currency: &request.currency, first_day };
+        request.rates = exchange_rates(path, (&arguments.table, arguments.decimal_comma), journal)?;
     }
 
     let books = Books::of(client, &arguments.period).await?;

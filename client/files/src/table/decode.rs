@@ -1,13 +1,14 @@
-//! Turns a file into UTF-8 text: unpacks gzip and zstd, converts workbooks and Parquet files to CSV, and decodes
-//! other encodings. The result is stored, because most commands read a file twice. A UTF-8 file is not copied.
+//! Turns a file into UTF-8 text: unpacks gzip, zstd and a zipped CSV file, converts workbooks and Parquet files to CSV,
+//! and decodes other encodings. The result is stored, because most commands read a file twice. UTF-8 is not copied.
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use flate2::bufread::MultiGzDecoder;
+use zip::ZipArchive;
 
 use super::options::TableOptions;
-use super::source::{Source, SourceReader};
+use super::source::Source;
 use super::spool::{Spool, check_expansion};
 use super::{parquet, workbook};
 
@@ -74,10 +75,24 @@ fn failed(error: io::Error) -> String {
 fn decompress(source: Source) -> Result<Source, String> {
     let packed = BufReader::new(source.reader());
     match source.beginning(4).map_err(failed)?[..] {
-        [0x1F, 0x8B, ..] => unpack(&source, "gzip", MultiGzDecoder::new(packed), MultiGzDecoder::get_ref),
+        [0x1F, 0x8B, ..] => {
+            unpack(&source, "gzip", MultiGzDecoder::new(packed), |gzip| gzip.get_ref().get_ref().position())
+        }
         // Parallel compressors begin with a skippable frame.
         [0x28, 0xB5, 0x2F, 0xFD] | [0x50..=0x5F, 0x2A, 0x4D, 0x18] => {
-            unpack(&source, "zstd", zstd::Decoder::with_buffer(packed).map_err(failed)?, zstd::Decoder::get_ref)
+            let decoder = zstd::Decoder::with_buffer(packed).map_err(failed)?;
+            unpack(&source, "zstd", decoder, |zstd| zstd.get_ref().get_ref().position())
+        }
+        [b'P', b'K', 3, 4] => {
+            let Some(mut archive) = ZipArchive::new(packed).ok().filter(|archive| archive.len() == 1) else {
+                return Ok(source);
+            };
+            match archive.by_index(0) {
+                Ok(file) if file.name_raw().to_ascii_lowercase().ends_with(b".csv") => {
+                    unpack(&source, "ZIP", file, |_| source.length())
+                }
+                _ => Ok(source),
+            }
         }
         _ => Ok(source),
     }
@@ -87,7 +102,7 @@ fn unpack<D: Read>(
     source: &Source,
     format: &str,
     mut decoder: D,
-    input_of: fn(&D) -> &BufReader<SourceReader>,
+    bytes_read: impl Fn(&D) -> u64,
 ) -> Result<Source, String> {
     let (mut spool, mut chunk) = (Spool::like(source)?, vec![0; CHUNK_BYTES]);
     let damaged = |error| {
@@ -95,7 +110,7 @@ fn unpack<D: Read>(
     };
     while let count @ 1.. = decoder.read(&mut chunk).map_err(damaged)? {
         // Comparing with the bytes read so far stops a bomb at its beginning, however large it is.
-        check_expansion(source, input_of(&decoder).get_ref().position(), spool.length + count as u64)?;
+        check_expansion(source, bytes_read(&decoder), spool.length + count as u64)?;
         spool.write(&chunk[..count])?;
     }
     spool.finish()

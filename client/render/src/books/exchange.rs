@@ -20,6 +20,29 @@ pub(super) struct Conversion {
     rates: BTreeMap<(Currency, Day), Rate>,
 }
 
+/// The facts that select the exchange rate of an amount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RateSource {
+    day: Day,
+    /// A bill that was priced in the journal's currency is converted back at its own rate, like its tax.
+    of_bill: Option<(Currency, Currency, Rate)>,
+}
+
+impl RateSource {
+    pub fn of_day(day: Day) -> RateSource {
+        RateSource { day, of_bill: None }
+    }
+
+    /// A credit note has the rate of the bill that it reverses.
+    pub fn of_bill(invoice: &Invoice) -> RateSource {
+        if let Some(reversed) = &invoice.refunds {
+            return RateSource::of_bill(reversed);
+        }
+        let of_bill = invoice.exchange().map(|exchange| (exchange.from, exchange.to, exchange.rate));
+        RateSource { day: Day::of(invoice.day()), of_bill }
+    }
+}
+
 impl Conversion {
     pub fn new(currency: Currency, rows: &[JournalRate]) -> Result<Conversion, Error> {
         let mut rates = BTreeMap::new();
@@ -39,18 +62,15 @@ impl Conversion {
         Ok(Conversion { currency, rates })
     }
 
-    /// A bill that was priced in the journal's currency is converted back at its own rate, like its tax.
-    pub fn convert(&self, (amount, from): (Money, Currency), day: Day, bill: Option<&Invoice>) -> Result<Money, Error> {
-        if from == self.currency {
+    pub fn convert(&self, (amount, from): (Money, Currency), source: RateSource) -> Result<Money, Error> {
+        if from == self.currency || amount.is_zero() {
             return Ok(amount);
         }
-        let has_rate =
-            |bill: &&Invoice| bill.exchange().is_some_and(|rate| (rate.from, rate.to) == (self.currency, from));
-        let rounded = match bill.filter(has_rate) {
-            Some(bill) => converted_back(bill, amount),
-            None => amount.share(self.rate(from, day)?).and_then(|exact| rounded(exact, self.currency)),
+        let exact = match source.of_bill {
+            Some((priced_in, to, rate)) if (priced_in, to) == (self.currency, from) => unconverted(amount, rate),
+            _ => amount.share(self.rate(from, source.day)?),
         };
-        rounded.ok_or_else(|| {
+        exact.and_then(|exact| rounded(exact, self.currency)).ok_or_else(|| {
             Error::invalid(format!("{} is too large to convert; check the rate", amount.in_currency(from)))
         })
     }
@@ -70,7 +90,11 @@ impl Conversion {
 /// An amount of a bill in the currency of its catalogue. `None` on overflow.
 pub(super) fn converted_back(bill: &Invoice, amount: Money) -> Option<Money> {
     let Some(exchange) = bill.exchange() else { return Some(amount) };
-    rounded(Money(multiply_divide(amount.0, Rate::ONE.0, exchange.rate.0, Rounding::HalfUp)?), exchange.from)
+    rounded(unconverted(amount, exchange.rate)?, exchange.from)
+}
+
+fn unconverted(amount: Money, rate: Rate) -> Option<Money> {
+    multiply_divide(amount.0, Rate::ONE.0, rate.0, Rounding::HalfUp).map(Money)
 }
 
 fn rounded(amount: Money, currency: Currency) -> Option<Money> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::invoice::issued::Invoice;
 use futures::TryStreamExt as _;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AccountMapping, BooksPartReply, ErpJournalRequest, JournalTransaction, TransactionPosting};
@@ -57,6 +58,18 @@ impl JournalOptions {
             conversion: currency(&request.currency)?.map(|to| Conversion::new(to, &request.rates)).transpose()?,
             only_currency: currency(&request.only_currency)?,
         })
+    }
+
+    /// Whether the journal has amounts in this currency, and converts them.
+    pub fn converts_from(&self, currency: Currency) -> bool {
+        self.conversion.as_ref().is_some_and(|conversion| conversion.currency != currency)
+            && self.only_currency.is_none_or(|only| only == currency)
+    }
+
+    /// Whether it converts a bill, or the prepayment that the bill draws on.
+    pub fn converts(&self, invoice: &Invoice) -> bool {
+        let liabilities = invoice.body.balances.iter().filter_map(|posting| Some(posting.key.valued()?.1));
+        liabilities.chain([invoice.body.currency]).any(|from| self.converts_from(from))
     }
 
     fn tags(&self) -> &'static [&'static str] {

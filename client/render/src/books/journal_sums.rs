@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::exchange::RateSource;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksSum, JournalTransaction, TransactionPosting};
 use reckoner_shard::base::id::Currency;
@@ -12,7 +13,7 @@ use reckoner_shard::books::day::Day;
 use super::entry::Entry;
 use super::journal_file::JournalOptions;
 use super::sums::Sums;
-use super::transactions::{self, Account, Transaction};
+use super::transactions::{self, Account, Purpose, Transaction};
 use crate::invoice::issued::Invoice;
 
 pub(super) struct JournalSums {
@@ -44,14 +45,16 @@ impl JournalSums {
     ) -> Result<Option<JournalTransaction>, Error> {
         let options = &self.options;
         transaction.check_balance(entry)?;
-        transaction.postings.retain(|posting| options.only_currency.is_none_or(|only| only == posting.currency));
+        transaction
+            .postings
+            .retain(|posting| options.only_currency.is_none_or(|only| only == posting.original_currency()));
         if let Some(conversion) = &options.conversion {
-            transaction.convert(conversion, entry, bill)?;
+            transaction.convert(conversion, bill.map_or(RateSource::of_day(entry.date), RateSource::of_bill))?;
         }
         if !options.is_as_recorded {
             transaction.merge();
         }
-        let Transaction { day, earned_in, postings } = transaction;
+        let Transaction { day, purpose, postings } = transaction;
         if options.by_day || postings.is_empty() {
             let currencies = BTreeSet::from_iter(postings.iter().map(|posting| posting.currency));
             currencies.into_iter().for_each(|currency| self.totals.add((day, currency, None), [Money::ONE.0]));
@@ -62,15 +65,17 @@ impl JournalSums {
         }
 
         let mut id = entry.event_id();
-        if let Some(month) = earned_in {
-            let _ = write!(id, "/{month}");
-        }
+        let _ = match purpose {
+            Purpose::Entry => Ok(()),
+            Purpose::Revenue(month) => write!(id, "/{month}"),
+            Purpose::ExchangeDifference(currency) => write!(id, "/{currency}"),
+        };
         let mut tags = Vec::with_capacity(4);
         tags.extend([id, entry.customer().to_owned(), entry.payer().to_owned()]);
         let text = if options.is_as_recorded {
             entry.event.text()
         } else {
-            transactions::description(entry, earned_in, tags.push_mut(entry.document().unwrap_or(reference.to_owned())))
+            transactions::description(entry, purpose, tags.push_mut(entry.document().unwrap_or(reference.to_owned())))
         };
         let postings = postings.into_iter().map(|posting| TransactionPosting {
             account: self.names.entry(posting.account).or_insert_with_key(|account| account.name().into()).clone(),

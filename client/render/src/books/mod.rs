@@ -5,9 +5,12 @@
 mod ended_fees;
 pub mod entry;
 mod exchange;
+mod exchange_differences;
+mod historical_rates;
 pub mod journal_file;
 mod journal_sums;
 mod journal_text;
+mod lots;
 mod open_items;
 pub mod part;
 pub mod period;

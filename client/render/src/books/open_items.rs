@@ -21,7 +21,7 @@ const REFERENCES_MAX: usize = 20;
 pub(super) struct PayerHistory<'e> {
     pub currency: Currency,
     /// All entries of the payer, in their order.
-    entries: Vec<&'e Entry>,
+    pub entries: Vec<&'e Entry>,
     debts: BTreeMap<ItemKey, Debt<'e>>,
 }
 

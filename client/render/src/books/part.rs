@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::exchange::RateSource;
+use super::exchange_differences::exchange_differences;
+use super::historical_rates::{Adjustment, HistoricalRates};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest, InvoiceRegisterRow};
 use reckoner_shard::base::id::Currency;
@@ -42,9 +45,18 @@ pub struct PartBuilder {
     period: DayRange,
     pub locks: Locks,
     report: Report,
-    /// The bills whose revenue depends on earlier bills. They wait until all bills of their slot are read.
-    long_fees: Vec<(Entry, Invoice)>,
+    /// The bills whose revenue or exchange rates depend on earlier bills. They wait until all of their slot are read.
+    waiting: Vec<(Entry, Invoice)>,
     reply: BooksPartReply,
+}
+
+/// The facts that a slot's bills leave for its later entries.
+#[derive(Default)]
+struct EarlierBills {
+    fees: EndedFees,
+    rates: HistoricalRates,
+    /// The rate of each converted bill, by the number of its entry.
+    sources: BTreeMap<u64, RateSource>,
 }
 
 enum Report {
@@ -72,7 +84,7 @@ impl PartBuilder {
             "reconciliation" => Report::Reconciliation(Reconciliation::new(period)),
             other => return Err(Error::invalid(format!("there is no report '{other:.40}'; use a newer node"))),
         };
-        Ok(PartBuilder { period, locks, report, long_fees: Vec::new(), reply: BooksPartReply::default() })
+        Ok(PartBuilder { period, locks, report, waiting: Vec::new(), reply: BooksPartReply::default() })
     }
 
     pub fn range(&self) -> EntryRange {
@@ -100,7 +112,10 @@ impl PartBuilder {
             Report::Receivables => false,
             Report::Invoices => self.period.contains(entry.date),
             Report::Journal(journal) if journal.options.is_as_recorded => in_period && entry.receivable().is_some(),
-            Report::Journal(journal) => in_period || journal.options.when_earned,
+            Report::Journal(journal) => {
+                let JournalOptions { when_earned, conversion, .. } = &journal.options;
+                in_period || *when_earned || conversion.is_some() && entry.day() <= self.period.last
+            }
         }
     }
 
@@ -147,20 +162,24 @@ impl PartBuilder {
                     total,
                 });
             }
-            Report::Journal(journal) if !journal.options.when_earned => {
-                for transaction in transactions::of_bill(entry, (&invoice, &bill_postings(&invoice)?), None) {
-                    self.reply.transactions.extend(journal.add(entry, transaction, Some(&invoice), "")?);
-                }
+            Report::Journal(journal) if journal.options.converts(&invoice) => {
+                self.waiting.push((entry.clone(), invoice))
             }
-            _ if has_long_fee(&invoice) => self.long_fees.push((entry.clone(), invoice)),
-            _ => self.add_revenue(entry, &invoice, Corrections::default())?,
+            _ if has_long_fee(&invoice) => self.waiting.push((entry.clone(), invoice)),
+            _ => self.book(entry, &invoice, &mut EarlierBills::default())?,
         }
         Ok(None)
     }
 
-    fn add_revenue(&mut self, entry: &Entry, invoice: &Invoice, corrections: Corrections<'_>) -> Result<(), Error> {
+    fn book(&mut self, entry: &Entry, invoice: &Invoice, earlier: &mut EarlierBills) -> Result<(), Error> {
         let (period, postings) = (self.period, bill_postings(invoice)?);
-        let mut shares = shares_of(invoice, &postings)?;
+        let has_shares = !matches!(&self.report, Report::Journal(journal) if !journal.options.when_earned);
+        let corrections = if has_shares && has_long_fee(invoice) {
+            earlier.fees.corrections(invoice)?
+        } else {
+            Corrections::default()
+        };
+        let mut shares = if has_shares { shares_of(invoice, &postings)? } else { Vec::new() };
         shares.extend(corrections.shares);
         match &mut self.report {
             Report::Revenue(sums) => {
@@ -178,8 +197,21 @@ impl PartBuilder {
                 }
             }
             Report::Journal(journal) => {
-                let all = transactions::of_bill(entry, (invoice, &postings), Some(&shares));
-                for transaction in all.into_iter().filter(|transaction| period.contains(transaction.day)) {
+                let (options, shares) = (&journal.options, has_shares.then_some(&shares[..]));
+                let of_period = |adjustments: Option<(&[Adjustment], Currency)>| {
+                    let mut all = transactions::of_bill(entry, (invoice, &postings), shares, adjustments);
+                    all.retain(|transaction| period.contains(transaction.day));
+                    all
+                };
+                let mut all = of_period(None);
+                if let Some(conversion) = options.conversion.as_ref().filter(|_| options.converts(invoice)) {
+                    earlier.sources.insert(entry.id.1, RateSource::of_bill(invoice));
+                    let reversals = earlier.rates.reversals(invoice, &postings)?;
+                    if !all.is_empty() {
+                        all = of_period(Some((&reversals.adjustments(&postings, conversion)?, conversion.currency)));
+                    }
+                }
+                for transaction in all {
                     self.reply.transactions.extend(journal.add(entry, transaction, Some(invoice), "")?);
                 }
             }
@@ -191,11 +223,12 @@ impl PartBuilder {
 
     /// Adds all entries of a slot, after their bills.
     pub fn add_entries(&mut self, entries: &[Entry]) -> Result<(), Error> {
-        let (period, slot, mut fees) = (self.period, entries.first().map(|entry| entry.slot), EndedFees::default());
-        let mut bills = Vec::from_iter(self.long_fees.extract_if(.., |(entry, _)| Some(entry.slot) == slot));
+        let (period, slot, mut earlier) =
+            (self.period, entries.first().map(|entry| entry.slot), EarlierBills::default());
+        let mut bills = Vec::from_iter(self.waiting.extract_if(.., |(entry, _)| Some(entry.slot) == slot));
         bills.sort_by_key(|(entry, _)| entry.id.1);
         for (entry, invoice) in bills {
-            self.add_revenue(&entry, &invoice, fees.corrections(&invoice)?)?;
+            self.book(&entry, &invoice, &mut earlier)?;
         }
 
         match &mut self.report {
@@ -212,6 +245,11 @@ impl PartBuilder {
                 }
                 for (entry, transaction) in
                     payments.iter().filter_map(|entry| Some((entry, transactions::of_payment(entry, day(entry))?)))
+                {
+                    let reference = references.get(&entry.id.1).map_or("", String::as_str);
+                    self.reply.transactions.extend(journal.add(entry, transaction, None, reference)?);
+                }
+                for (entry, transaction) in exchange_differences(entries, (&journal.options, period), &earlier.sources)?
                 {
                     let reference = references.get(&entry.id.1).map_or("", String::as_str);
                     self.reply.transactions.extend(journal.add(entry, transaction, None, reference)?);

@@ -1,5 +1,6 @@
 //! Rolls balances forward through a period by the journal, and takes their closing values from the subledgers.
 
+use super::transactions::Purpose;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BalanceRollForward, BooksSum};
 use reckoner_shard::base::id::Currency;
@@ -55,10 +56,10 @@ impl Reconciliation {
         (invoice, postings): (&Invoice, &BillPostings),
         shares: &[RevenueShare<'_>],
     ) -> Result<(), Error> {
-        for transaction in transactions::of_bill(entry, (invoice, postings), Some(shares)) {
+        for transaction in transactions::of_bill(entry, (invoice, postings), Some(shares), None) {
             self.add_transaction(
                 &transaction,
-                if transaction.earned_in.is_some() { Column::Earned } else { Column::Invoiced },
+                if transaction.purpose != Purpose::Entry { Column::Earned } else { Column::Invoiced },
             );
         }
 

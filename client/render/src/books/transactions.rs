@@ -13,7 +13,8 @@ use reckoner_shard::books::journal::RECEIVABLE;
 use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
-use super::exchange::Conversion;
+use super::exchange::{Conversion, RateSource};
+use super::historical_rates::Adjustment;
 use super::period::{last_day, month_of};
 use super::revenue::{RevenueShare, is_income};
 use crate::export::journal::{BillPostings, account_name};
@@ -24,6 +25,7 @@ pub(super) const DEFERRED: &str = "Liabilities:DeferredRevenue";
 pub(super) const UNBILLED: &str = "Assets:UnbilledRevenue";
 /// The receivable of bills that are not in the ledger, because you collect them elsewhere.
 const UNTRACKED: &str = "Assets:Receivable:Untracked";
+const EXCHANGE: &str = "Income:ExchangeDifferences";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Account {
@@ -44,9 +46,18 @@ pub(super) struct Posting {
 
 pub(super) struct Transaction {
     pub day: Day,
-    /// Set if it books the revenue that a bill earns in another month than that of its date.
-    pub earned_in: Option<CycleId>,
+    pub purpose: Purpose,
     pub postings: Vec<Posting>,
+}
+
+/// The part of an entry that a transaction books.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Entry,
+    /// The revenue that a bill earns in another month than that of its date.
+    Revenue(CycleId),
+    /// The gain or loss on the amounts in this currency that the entry has settled.
+    ExchangeDifference(Currency),
 }
 
 impl Account {
@@ -62,6 +73,15 @@ impl Posting {
     fn new(account: Account, amount: Money, currency: Currency) -> Posting {
         Posting { account, amount, currency, original: None }
     }
+
+    /// A change of the converted value of an amount in the `original` currency.
+    fn of_value(account: Account, amount: Money, [currency, original]: [Currency; 2]) -> Posting {
+        Posting { account, amount, currency, original: Some((Money::ZERO, original)) }
+    }
+
+    pub fn original_currency(&self) -> Currency {
+        self.original.map_or(self.currency, |(_, currency)| currency)
+    }
 }
 
 /// The month in which a share is booked: its own, or the first that was open.
@@ -74,38 +94,60 @@ pub(super) fn of_payment(entry: &Entry, day: Day) -> Option<Transaction> {
     let posting = entry.event.journal_entry()?;
     let sides = [(posting.debit, posting.amount), (posting.credit, -posting.amount)];
     let postings = sides.map(|(account, amount)| Posting::new(Account::Fixed(account), amount, posting.currency));
-    Some(Transaction { day, earned_in: None, postings: postings.into() })
+    Some(Transaction { day, purpose: Purpose::Entry, postings: postings.into() })
+}
+
+/// The transaction that brings the receivable to the value of its open items. `gain` is in the first currency.
+pub(super) fn of_exchange_difference(entry: &Entry, gain: Money, currencies: [Currency; 2]) -> Transaction {
+    let sides = [(RECEIVABLE, gain), (EXCHANGE, -gain)];
+    let postings = sides.map(|(account, amount)| Posting::of_value(Account::Fixed(account), amount, currencies));
+    Transaction { day: entry.day(), purpose: Purpose::ExchangeDifference(currencies[1]), postings: postings.into() }
 }
 
 /// The transaction of a bill. With the `shares` of its revenue, one more follows for each other month that earns some.
+/// The `adjustments` are in the currency beside them.
 pub(super) fn of_bill(
     entry: &Entry,
     (invoice, bill): (&Invoice, &BillPostings),
     shares: Option<&[RevenueShare<'_>]>,
+    adjustments: Option<(&[Adjustment], Currency)>,
 ) -> Vec<Transaction> {
     let day = entry.day();
     let account = |kind: &SumKind| Account::OfBill(kind.clone(), bill.is_first_machine);
     let receivable = Account::Fixed(if entry.receivable().is_some() { RECEIVABLE } else { UNTRACKED });
     let mut postings = vec![Posting::new(receivable, invoice.body.payable, invoice.body.currency)];
     let mut other_months = BTreeMap::<CycleId, Vec<Posting>>::new();
-    for share in shares.unwrap_or_default() {
-        let (month, income) =
-            (booking_month(entry, share), Posting::new(account(&share.kind), -share.amount, share.currency));
+    let mut earn = |month: CycleId, income: Posting| {
+        let month = month.max(month_of(entry.first_open_day));
         if month == month_of(day) {
-            postings.push(income);
-            continue;
+            return income;
         }
         let interim = Account::Fixed(if month > month_of(day) { DEFERRED } else { UNBILLED });
-        postings.push(Posting { account: interim.clone(), ..income });
-        other_months.entry(month).or_default().extend([Posting::new(interim, share.amount, share.currency), income]);
+        let deferral = Posting { account: interim, ..income };
+        other_months.entry(month).or_default().extend([Posting { amount: -income.amount, ..deferral.clone() }, income]);
+        deferral
+    };
+    for share in shares.unwrap_or_default() {
+        postings.push(earn(share.month, Posting::new(account(&share.kind), -share.amount, share.currency)));
     }
     let sums = bill.sums.iter().filter(|(kind, ..)| shares.is_none() || !is_income(kind));
     postings.extend(sums.map(|(kind, amount, currency)| Posting::new(account(kind), *amount, *currency)));
     let of_sellers = bill.of_sellers.iter();
     postings.extend(of_sellers.map(|(name, amount, currency)| Posting::new(Account::Fixed(name), *amount, *currency)));
+    if let Some((adjustments, currency)) = adjustments {
+        for Adjustment { kind, month, amount, original } in adjustments {
+            let adjusted = kind.as_ref().map_or(Account::Fixed(EXCHANGE), account);
+            let posting = Posting::of_value(adjusted, -*amount, [currency, *original]);
+            postings.push(match month.filter(|_| shares.is_some()) {
+                Some(month) => earn(month, posting),
+                None => posting,
+            });
+        }
+    }
 
-    let earned = |(month, postings)| Transaction { day: last_day(month), earned_in: Some(month), postings };
-    [Transaction { day, earned_in: None, postings }].into_iter().chain(other_months.into_iter().map(earned)).collect()
+    let earned = |(month, postings)| Transaction { day: last_day(month), purpose: Purpose::Revenue(month), postings };
+    let billed = Transaction { day, purpose: Purpose::Entry, postings };
+    [billed].into_iter().chain(other_months.into_iter().map(earned)).collect()
 }
 
 impl Transaction {
@@ -126,11 +168,11 @@ impl Transaction {
         Ok(())
     }
 
-    /// Each posting is converted by itself and at the rate of the entry's date, so a deferral and its release cancel.
-    pub fn convert(&mut self, conversion: &Conversion, entry: &Entry, bill: Option<&Invoice>) -> Result<(), Error> {
+    /// Each posting is converted by itself and at the rate of the entry, so a deferral and its release cancel.
+    pub fn convert(&mut self, conversion: &Conversion, source: RateSource) -> Result<(), Error> {
         for posting in self.postings.iter_mut().filter(|posting| posting.currency != conversion.currency) {
             let original = (posting.amount, posting.currency);
-            posting.amount = conversion.convert(original, entry.date, bill)?;
+            posting.amount = conversion.convert(original, source)?;
             (posting.currency, posting.original) = (conversion.currency, Some(original));
         }
         let rest = Money(self.postings.iter().map(|posting| posting.amount.0).sum());
@@ -170,10 +212,11 @@ pub(super) fn statement_kind(entry: &Entry) -> Option<&'static str> {
 }
 
 /// A booking text that names invoices by their numbers.
-pub(super) fn description(entry: &Entry, earned_in: Option<CycleId>, documents: &str) -> String {
+pub(super) fn description(entry: &Entry, purpose: Purpose, documents: &str) -> String {
     let of_documents = if documents.is_empty() { String::new() } else { format!(" for {documents}") };
-    match (&entry.event.kind, earned_in) {
-        (_, Some(month)) => format!("Revenue of {month} from {documents}"),
+    match (&entry.event.kind, purpose) {
+        (_, Purpose::Revenue(month)) => format!("Revenue of {month} from {documents}"),
+        (_, Purpose::ExchangeDifference(_)) => format!("Exchange difference{of_documents}"),
         (EventKind::BillIssued { cycle, payable, .. }, _) => {
             format!("{} {documents}, cycle {cycle}", if *payable < Money::ZERO { "Credit note" } else { "Invoice" })
         }

@@ -18,7 +18,7 @@ pub mod parquet;
 #[doc(hidden)]
 pub mod partitions;
 mod plain;
-mod prepayments;
+pub(crate) mod prepayments;
 pub mod run;
 mod sellers;
 pub mod table;

@@ -106,7 +106,7 @@ pub fn clear_remainders(invoice: &Invoice, debits: &mut Vec<(SumKind, Money, Cur
 }
 
 /// The changes of each liability, by clause and currency: those from purchases, and all others.
-fn values(invoice: &Invoice) -> Vec<(SumKind, (String, Currency), Money)> {
+pub fn values(invoice: &Invoice) -> Vec<(SumKind, (String, Currency), Money)> {
     let mut values = Vec::new();
     for own in &invoice.body.balances {
         match (own.key.kind, own.key.valued()) {
@@ -121,7 +121,7 @@ fn values(invoice: &Invoice) -> Vec<(SumKind, (String, Currency), Money)> {
 }
 
 /// Divides an amount among the services of some lines, in whole minor units. A credit note has no such lines.
-fn by_service(invoice: &Invoice, lines: &[&Line], (amount, currency): (Money, Currency)) -> Vec<(SumKind, i128)> {
+pub fn by_service(invoice: &Invoice, lines: &[&Line], (amount, currency): (Money, Currency)) -> Vec<(SumKind, i128)> {
     // Draws and returns can nearly cancel out, so only the larger side has a share.
     let sign = lines.iter().map(|line| line.amount.0).sum::<i128>().signum();
     let mut weights: BTreeMap<SumKind, i128> = BTreeMap::new();

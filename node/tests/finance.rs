@@ -33,6 +33,11 @@ fn commitments_are_forecast_and_explained() {
 }
 
 #[test]
+fn tax_follows_the_address_of_the_sale() {
+    run("test_tax_address");
+}
+
+#[test]
 fn the_books_are_closed() {
     run("test_books");
 }

@@ -147,12 +147,21 @@ class SalesTest(MarketTest):
         self.assertEqual(shop.balance("dbco"), Decimal("-2304.96"))
         self.assertEqual(shop.tasks(), [("payout", "dbco")])
         self.assertIn("has no effect", shop.add_buyer("dune", credit | {"scope": {"service": "db"}}))
-        self.assertIn("also taxes the seller's proceeds", shop.add("cdnco", "sellers", VAT))
 
         shop.run("export focus --customer cedar --cycle 2026-09 --out focus")
         with next((shop.folder / "focus").glob("*cost*")).open() as file:
             providers = {(row["ServiceName"], row["ServiceProviderName"]) for row in csv.DictReader(file)}
         self.assertEqual(providers, {("api", "Example Cloud Ltd"), ("Fast Database", "dbco")})
+
+    def test_a_rate_without_a_scope_taxes_only_the_commission(self):
+        shop = self.shop
+        shop.add("cdnco", "sellers", VAT)
+        shop.add_buyer("acme")
+        shop.use("acme", cdn=1000)
+        shop.receive("acme", shop.close("acme"))
+        shop.await_proceeds("1000", "cdnco")
+        # -1,000 + 20% commission + 19% tax on the commission.
+        self.assertEqual(shop.json("bills estimate --customer cdnco --cycle 2026-10")["bills"][0]["payable"], "-762.00")
 
     def test_commission_has_tiers_over_the_contract_year(self):
         tiers = [{"up_to": "1000", "rate": "0.20"}, {"rate": "0.10"}]

@@ -19,6 +19,7 @@ use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::rules::MACHINE_VERSION;
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::annual::year_terms::YearTerms;
 use reckoner_shard::billing::body::bill::BillBody;
@@ -275,7 +276,9 @@ impl Bundle {
         let contract = contract.transpose().map_err(|problems| said("contract", &problems))?;
         let (customer, first, basis) = (&self.customer, documents.hierarchy.cycles.first, &self.basis);
         let (cycle, own, shared) = (self.cycle, documents.contract, &catalogue.shared);
-        let contract = TermsSource { customer, first, cycle, own, shared, basis }.compile()?.or(contract);
+        let contract = TermsSource { customer, first, cycle, own, shared, basis, rules: Rules::of(machine) }
+            .compile()?
+            .or(contract);
         let problems = documents.hierarchy.check();
         if problems.iter().any(Problem::is_error) {
             return Err(said("hierarchy", &problems));

@@ -6,6 +6,7 @@ use iso_country::Country;
 
 use super::id::Currency;
 use super::party::{BillToDocument, IssuerDocument};
+use super::vat_id::{is_country, vat_id};
 
 /// The most decimals that an amount on an e-invoice can have.
 pub const DECIMALS_MAX: u32 = 2;
@@ -59,17 +60,6 @@ pub(super) fn gaps(
 ) -> Vec<FieldGap> {
     let missing = fields.into_iter().filter(|(is_missing, ..)| *is_missing);
     missing.map(|(_, field, content)| FieldGap { party, field, content }).collect()
-}
-
-/// A tax id without spaces, if it starts with a country prefix as a VAT identifier must. Greece uses `EL`.
-pub fn vat_id(tax_id: &str) -> Option<String> {
-    let id = tax_id.split_whitespace().collect::<String>().to_ascii_uppercase();
-    id.get(..2).is_some_and(|prefix| prefix == "EL" || is_country(prefix)).then_some(id)
-}
-
-/// EN 16931 adds `XI`, for Northern Ireland, to ISO 3166.
-pub(crate) fn is_country(code: &str) -> bool {
-    code == "XI" || code.parse::<Country>().is_ok_and(|country| country != Country::Unspecified)
 }
 
 /// Whether ISO 4217 lists the currency for the country.

@@ -2,9 +2,10 @@
 //! Document validation and the e-invoice writer share these rules.
 
 use super::bank_ids::find_iban;
-use super::e_invoice::{FieldGap, gaps, vat_id};
+use super::e_invoice::{FieldGap, gaps};
 use super::electronic_address::{ElectronicAddress, is_valid};
 use super::party::{BillToDocument, EInvoiceProfile, IssuerDocument};
+use super::vat_id::vat_id;
 
 /// The countries whose Peppol rules prescribe a scheme for the seller's registration number.
 const REGISTER_SCHEMES: [(&str, &str); 3] = [("DK", "0184"), ("NL", "0106"), ("SE", "0007")];

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use super::residence::Residence;
+use super::rules::Rules;
 
 /// Each entry is a postal abbreviation followed by the name in its compared form.
 const US_STATES: &str = "ALALABAMA AKALASKA AZARIZONA ARARKANSAS CACALIFORNIA COCOLORADO CTCONNECTICUT DEDELAWARE \
@@ -42,6 +43,8 @@ struct LocationFields {
 pub(crate) struct TaxAddress<'a> {
     pub residence: Residence,
     pub location: &'a Location,
+    /// They decide how a contract's `bill_to` is read.
+    pub rules: Rules,
 }
 
 impl Location {
@@ -61,6 +64,11 @@ impl Location {
     pub(crate) fn parts(&self) -> [&str; 3] {
         let mut parts = self.code().split('|');
         [(); 3].map(|()| parts.next().unwrap_or_default())
+    }
+
+    /// Whether it has every part that the `other` has.
+    pub(crate) fn completes(&self, other: &Location) -> bool {
+        self.parts().into_iter().zip(other.parts()).all(|(part, known)| known.is_empty() || part == known)
     }
 
     /// The stored form, which is empty for the default.

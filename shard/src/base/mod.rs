@@ -27,6 +27,7 @@ pub mod sorted_map;
 pub mod spelling;
 pub mod text;
 pub mod time;
+pub mod vat_id;
 pub mod wide;
 pub mod work;
 pub(crate) mod zigzag;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 
-use super::e_invoice::is_country;
 use super::location::{Location, check_state, is_zip_code, normalised};
 use super::party::{BillToDocument, LINES_MAX, TEXT_BYTES_MAX};
 use super::refusal::{Reason, Refusal};
 use super::residence::Residence;
+use super::rules::Rules;
+use super::vat_id::is_country;
 
 /// Every customer's profile stays in memory.
 const PROFILE_BYTES_MAX: usize = 8 << 10;
@@ -114,8 +115,8 @@ impl CustomerProfile {
         profile.check().map(|()| profile).map_err(|detail| Refusal::new(Reason::InvalidValue, detail))
     }
 
-    pub fn residence(&self) -> Residence {
-        Residence::new(Some(&self.country), !self.tax_id.is_empty())
+    pub fn residence(&self, rules: Rules) -> Residence {
+        Residence::of(&self.country, &self.tax_id, rules)
     }
 
     pub fn location(&self) -> Location {

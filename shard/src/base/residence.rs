@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::rules::Rules;
+use super::vat_id::is_registration;
+
 /// The number of codes with two letters.
 const COUNTRIES: u16 = 26 * 26;
 
@@ -26,6 +29,12 @@ impl Residence {
             _ => 0,
         };
         Residence(country << 1 | u16::from(has_tax_id))
+    }
+
+    /// The residence of a party with these fields, which may be empty.
+    pub fn of(country: &str, tax_id: &str, rules: Rules) -> Residence {
+        let has_tax_id = if rules.checks_vat_ids { is_registration(country, tax_id) } else { !tax_id.is_empty() };
+        Residence::new(Some(country), has_tax_id)
     }
 
     pub fn country(self) -> Option<String> {

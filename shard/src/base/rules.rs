@@ -83,6 +83,12 @@ pub struct Rules {
     pub dates_coupons_on_any_bill: bool,
     /// Minimums and commitments count each other, and the stages from `limits` on have a fixed order.
     pub settles_floors_together: bool,
+    /// A cycle keeps the tax address of its first invoice or its end, and each payer is taxed by its own address.
+    pub fixes_tax_addresses: bool,
+    /// A tax id selects `has_tax_id` only in the format of a VAT id, where its country has one.
+    pub checks_vat_ids: bool,
+    /// Only a tax rate whose scope names them applies to a seller's proceeds.
+    pub exempts_proceeds: bool,
 }
 
 impl Rules {
@@ -120,6 +126,9 @@ impl Rules {
             reprices_after_maximums: machine >= 4,
             dates_coupons_on_any_bill: machine >= 4,
             settles_floors_together: machine >= 4,
+            fixes_tax_addresses: machine >= 4,
+            checks_vat_ids: machine >= 4,
+            exempts_proceeds: machine >= 4,
         }
     }
 

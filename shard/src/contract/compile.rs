@@ -21,6 +21,7 @@ use crate::base::money::{BadNumber, Money, RATE_SCALE, Rate, SCALE, parse_scaled
 use crate::base::party::BillToDocument;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::spelling::SpellChecker;
 use crate::base::time::{CycleId, CycleOrDay};
 use crate::base::wide::power_of_ten;
@@ -112,7 +113,8 @@ impl ContractDocument {
         let (first, shared, basis) =
             (self.effective, &catalogue.shared, &TermsBasis { residence, ..TermsBasis::default() });
         let cycle = first.max(catalogue.effective);
-        let source = TermsSource { customer: &self.root, first, cycle, own: Some(self), shared, basis };
+        let source =
+            TermsSource { customer: &self.root, first, cycle, own: Some(self), shared, basis, rules: Rules::NEWEST };
         source.merge().ok()?.map(|(document, _)| document)
     }
 }

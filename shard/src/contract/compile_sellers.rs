@@ -1,13 +1,11 @@
-//! Checks a contract against the marketplace: a buyer's agreements and clauses, and a seller's tax.
+//! Checks a contract against the marketplace: a buyer's agreements and clauses.
 
 use super::agreement::{AGREEMENTS_MAX, AgreementDocument, Agreements};
 use super::compile::Compiler;
 use super::document::SubscriptionDocument;
-use super::scope::Subject;
 use super::terms::{Clause, Mechanism};
 use crate::base::id::check_name;
 use crate::base::problem::DocumentPath;
-use crate::base::time::Timestamp;
 use crate::pricing::catalogue::Catalogue;
 
 impl Compiler<'_> {
@@ -23,9 +21,6 @@ impl Compiler<'_> {
             self.check_agreement(own, &document.agreements[..index], &top.key("agreements").index(index));
         }
 
-        for (index, clause) in clauses.iter().enumerate().filter(|_| !self.work.trusts()) {
-            self.warn_of_taxed_proceeds(clause, &top.key("clauses").index(index));
-        }
         let Some(catalogue) = self.catalogue.filter(|own| own.has_sellers()) else { return agreements };
         for (index, own) in document.subscriptions.iter().enumerate() {
             let has_ended = own.to.is_some_and(|to| to <= document.effective.start());
@@ -64,34 +59,6 @@ impl Compiler<'_> {
             let help = "set `seller` for the service in the catalogue's `services`, or remove the agreement";
             let help = self.spelling.help(service, catalogue.sellers_services(), help);
             self.problems.warning(&path.key("service"), message, help);
-        }
-    }
-
-    /// Warns of a seller's tax that reaches its proceeds without naming them. It would raise the payout.
-    fn warn_of_taxed_proceeds(&mut self, clause: &Clause, path: &DocumentPath) {
-        let (Mechanism::Tax(tax), Some(catalogue)) = (&clause.mechanism, self.catalogue) else { return };
-        let is_taxed = |sku| {
-            let Some((_, series)) = catalogue.series_of(sku, &self.document.root) else { return false };
-            let (sku, dimensions, name) =
-                (catalogue.sku(sku).id.as_str(), &*series.dimensions, series.account.as_str());
-            let subject = Subject {
-                sku,
-                dimensions,
-                account: name,
-                group: "",
-                payer: name,
-                at: Timestamp::FIRST,
-                has_seller: false,
-            };
-            let rate = tax.rate_of(&subject).filter(|_| clause.is_about(&subject)).map(|at| &tax.rates[at]);
-            rate.is_some_and(|own| own.share.0 > 0 && !own.scope.names_attribute())
-        };
-        if catalogue.proceeds_skus().any(is_taxed) {
-            let message =
-                format!("clause {} also taxes the seller's proceeds, so that tax is paid out to it", clause.id);
-            let help = "to tax only the commission, add `scope: { usage_type: commission }` to the rate; to keep the tax, \
-                        name both usage types there";
-            self.problems.warning(path, message, help);
         }
     }
 

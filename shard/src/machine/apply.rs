@@ -9,6 +9,7 @@ use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, State};
 use crate::base::id::{AccountId, ShardId};
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::rules::{Feature, supports};
 use crate::placement::SLOTS;
 
@@ -238,7 +239,11 @@ impl State {
         if !supports(self.machine, Feature::ExactIds) && supports(version, Feature::ExactIds) {
             self.schedule_exact_ids();
         }
+        let checked_vat_ids = Rules::of(self.machine).checks_vat_ids;
         self.machine = version;
+        if !checked_vat_ids && Rules::of(version).checks_vat_ids {
+            self.check_stored_tax_ids();
+        }
         if supports(version, Feature::PackedCustomers) {
             self.start_packing();
         }

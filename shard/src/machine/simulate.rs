@@ -111,7 +111,15 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
     let compile = |document| Contract::compile_within(document, Some(&catalogue), Some(&hierarchy), &work);
     let contract = simulation.contract.map(compile).transpose().map_err(SimulateError::Contract)?;
     let (customer, first, basis) = (&hierarchy.root, hierarchy.first, &Default::default());
-    let terms = TermsSource { customer, first, cycle, own: simulation.contract, shared: &catalogue.shared, basis };
+    let terms = TermsSource {
+        customer,
+        first,
+        cycle,
+        own: simulation.contract,
+        shared: &catalogue.shared,
+        basis,
+        rules: Rules::NEWEST,
+    };
     let contract = terms.compile()?.or(contract);
 
     let (mut shard, rows) = count(&catalogue, simulation.hierarchy, cycle, simulation.records)?;

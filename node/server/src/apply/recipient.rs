@@ -8,6 +8,7 @@ use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::profile::CustomerProfile;
 use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::catalogue::Catalogue;
 
@@ -29,7 +30,7 @@ pub fn check_contract(
             None => contract.bill_to.push(BillToDocument { payer, ..recipient }),
         }
     }
-    contract.check_for(profile.residence(), catalogue, hierarchy)
+    contract.check_for(profile.residence(Rules::NEWEST), catalogue, hierarchy)
 }
 
 /// The profile to validate with. It is empty for a new customer, and if the catalogue issues no e-invoices.

@@ -107,7 +107,15 @@ impl BillBody {
         shared: &[SharedTerms],
     ) -> Result<Option<ContractDocument>, Refusal> {
         let Some(ContractVersion { effective, basis, .. }) = &self.contract else { return Ok(None) };
-        let source = TermsSource { customer: &self.root, first: *effective, cycle: self.cycle, own, shared, basis };
+        let source = TermsSource {
+            customer: &self.root,
+            first: *effective,
+            cycle: self.cycle,
+            own,
+            shared,
+            basis,
+            rules: self.rules(),
+        };
         Ok(source.merge()?.map(|(document, _)| document))
     }
 }

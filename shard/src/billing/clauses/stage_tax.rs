@@ -23,6 +23,7 @@ use crate::contract::scope::Subject;
 use crate::contract::tax::Tax;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
+use crate::pricing::sellers::{MARKETPLACE, PROCEEDS};
 
 impl Terms<'_> {
     pub(in crate::billing) fn tax(
@@ -39,7 +40,8 @@ impl Terms<'_> {
         let has_invoiced = has_invoiced(self.input);
         for draft in drafts.iter_mut() {
             let (own, payer): (&Draft<'_>, _) = (draft, draft.payer);
-            let items = (0..own.net.len()).filter(|item| self.is_taxed(own, *item));
+            let items = (0..own.net.len())
+                .filter(|item| self.is_taxed(own, *item) && !self.is_exempt((clause, tax), own, *item));
             let mut bases = TaxBases::new();
             let added = if is_on_everything {
                 let mut charges = items.map(|item| (self.service(own, item), own.net[item]));
@@ -87,6 +89,17 @@ impl Terms<'_> {
             Some(index) => &self.used[*index].series.service,
             None => &draft.charges[item - draft.items.len()].series.service,
         }
+    }
+
+    /// A seller's proceeds are not our sale, so only a rate that names them taxes them.
+    #[inline]
+    fn is_exempt(&self, (clause, tax): (&Clause, &Tax), draft: &Draft<'_>, item: usize) -> bool {
+        let Some(series) = draft.items.get(item).map(|index| &self.used[*index].series) else { return false };
+        let is_named = |rate: usize| tax.rates[rate].scope.names_attribute() || clause.scope.names_attribute();
+        series.usage_type == PROCEEDS
+            && series.service == MARKETPLACE
+            && self.input.rules.exempts_proceeds
+            && !tax.rate_of(&self.subject(draft, item)).is_some_and(is_named)
     }
 
     /// Taxes are not taxed, and what comes back takes the taxes of then with it.

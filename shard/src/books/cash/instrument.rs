@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 pub use crate::base::bank_ids::check_iban;
-use crate::base::e_invoice::is_country;
 use crate::base::id::{Currency, check_name};
+use crate::base::vat_id::is_country;
 use crate::books::bank::sepa::{has_letters, transliterate};
 use crate::books::day::Day;
 

@@ -11,6 +11,7 @@ use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::location::TaxAddress;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, CycleOrDay};
 use crate::contract::document::{ClauseDocument, ContractDocument};
 use crate::contract::document_scope::LadderPeriod;
@@ -30,6 +31,7 @@ pub struct TermsSource<'a> {
     pub own: Option<&'a ContractDocument>,
     pub shared: &'a [SharedTerms],
     pub basis: &'a TermsBasis,
+    pub rules: Rules,
 }
 
 impl TermsSource<'_> {
@@ -57,8 +59,8 @@ impl TermsSource<'_> {
                 if rates.uses_location {
                     used.location = self.basis.location.clone();
                 }
-                let profile = TaxAddress { residence: used.residence, location: &used.location };
-                document.clauses.push(rates.clause(profile, &ContractAddress::of(&document, self.customer)));
+                let profile = TaxAddress { residence: used.residence, location: &used.location, rules: self.rules };
+                document.clauses.push(rates.clause(profile, &document, self.customer));
             }
         }
         Ok(Some((document, used)))
@@ -67,7 +69,7 @@ impl TermsSource<'_> {
     /// The contract's address for the catalogue's tax rates. `None` if the contract does not take those rates.
     pub(crate) fn contract_address(&self) -> Result<Option<ContractAddress>, Refusal> {
         let merged = self.merge_contract()?.filter(|(document, _)| !self.has_tax(document));
-        Ok(merged.map(|(document, _)| ContractAddress::of(&document, self.customer)))
+        Ok(merged.map(|(document, _)| ContractAddress::of(&document, self.customer, self.rules)))
     }
 
     /// The merge without the tax rates.

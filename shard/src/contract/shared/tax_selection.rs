@@ -9,7 +9,9 @@ use crate::base::location::{Location, TaxAddress, normalised, postal_forms, stat
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
+use crate::base::vat_id::is_registration;
 use crate::contract::document::{ANY_CUSTOMER, ClauseDocument, ContractDocument};
 use crate::contract::document_scope::ScopeDocument;
 use crate::contract::document_tax::TaxRateDocument;
@@ -19,6 +21,7 @@ use crate::contract::terms::{Contract, Mechanism};
 use crate::pricing::postal::area::read_range;
 use crate::pricing::postal::document::PostalLookup;
 use crate::pricing::postal::index::PostalTax;
+use crate::pricing::selector::PatternTexts;
 use crate::pricing::shared_terms::{SharedTerms, postal_rates_at, tax_rates_at};
 
 /// The address in a contract's `bill_to`. As on the invoice, it supplies what the profile leaves unset.
@@ -29,11 +32,15 @@ pub(crate) struct ContractAddress {
 }
 
 impl ContractAddress {
-    pub fn of(document: &ContractDocument, customer: &AccountId) -> ContractAddress {
-        let Some(entry) = BillToDocument::of(&document.bill_to, customer) else { return ContractAddress::default() };
-        let [state, postal_code, city] =
-            [&entry.state, &entry.postal_code, &entry.city].map(|text| text.as_deref().unwrap_or_default());
-        let residence = Residence::new(entry.country.as_deref(), entry.tax_id.is_some());
+    pub fn of(document: &ContractDocument, customer: &AccountId, rules: Rules) -> ContractAddress {
+        BillToDocument::of(&document.bill_to, customer).map(|entry| Self::of_entry(entry, rules)).unwrap_or_default()
+    }
+
+    fn of_entry(entry: &BillToDocument, rules: Rules) -> ContractAddress {
+        let [state, postal_code, city, country] = [&entry.state, &entry.postal_code, &entry.city, &entry.country]
+            .map(|text| text.as_deref().unwrap_or_default());
+        let has_tax_id = entry.tax_id.as_ref().is_some_and(|id| !rules.checks_vat_ids || is_registration(country, id));
+        let residence = Residence::new(Some(country), has_tax_id);
         ContractAddress { residence, location: Location::new(state, postal_code, city) }
     }
 
@@ -41,7 +48,7 @@ impl ContractAddress {
     fn complete<'a>(&'a self, profile: TaxAddress<'a>) -> TaxAddress<'a> {
         let residence = profile.residence.or(self.residence);
         let takes_location = profile.location.is_empty() && self.residence.or(residence).has_country_of(residence);
-        TaxAddress { residence, location: if takes_location { &self.location } else { profile.location } }
+        TaxAddress { residence, location: if takes_location { &self.location } else { profile.location }, ..profile }
     }
 }
 
@@ -126,16 +133,31 @@ impl TaxSelector {
         tax_rates_at(shared, cycle).map(read).transpose().map_err(|why| Refusal::new(Reason::InvalidDocument, why))
     }
 
-    /// The tax clause of a customer.
-    pub fn clause(&self, profile: TaxAddress<'_>, contract: &ContractAddress) -> ClauseDocument {
+    /// The tax clause of a customer. A payer with its own country in `bill_to` has its own rates, which come first.
+    pub fn clause(&self, profile: TaxAddress<'_>, contract: &ContractDocument, customer: &AccountId) -> ClauseDocument {
+        let (rules, mut rates) = (profile.rules, Vec::new());
+        for entry in contract.bill_to.iter().filter(|entry| entry.country.is_some() && rules.fixes_tax_addresses) {
+            let Some(payer) = entry.payer.as_ref().filter(|payer| *payer != customer) else { continue };
+            let ContractAddress { residence, location } = ContractAddress::of_entry(entry, rules);
+            let of_payer = self.rates(TaxAddress { residence, location: &location, rules });
+            rates.extend(of_payer.into_iter().map(|mut rate| {
+                rate.scope.payer = PatternTexts(vec![payer.to_string()]);
+                rate
+            }));
+        }
+        rates.extend(self.rates(ContractAddress::of(contract, customer, rules).complete(profile)));
+        self.document.clause(rates.into_iter())
+    }
+
+    fn rates(&self, address: TaxAddress<'_>) -> Vec<TaxRateDocument> {
         let mut positions = Vec::new();
-        let postal = self.select(contract.complete(profile), &mut positions);
+        let postal = self.select(address, &mut positions);
         let postal = postal.iter().enumerate().map(|(at, tax)| TaxRateDocument {
             jurisdiction: Some(tax.jurisdiction.to_string()),
             additional: at > 0,
             ..TaxRateDocument::new(tax.name, tax.share.percent())
         });
-        self.document.clause(positions.iter().map(|at| self.document.rates[*at].clone()).chain(postal))
+        positions.iter().map(|at| self.document.rates[*at].clone()).chain(postal).collect()
     }
 
     /// Lists the positions of the customer's rates, and returns the taxes from a postal table that follow them.

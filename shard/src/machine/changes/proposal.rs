@@ -7,6 +7,7 @@ use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::billing::body::bill::BillBody;
@@ -164,7 +165,7 @@ impl Proposal {
 
     /// The customer's terms in the change's cycle, after the change.
     pub fn terms(&self, row: &RootRow, catalogue: &Catalogue) -> Result<Arc<Contract>, Refusal> {
-        self.revision.terms(row, self.change.cycle, catalogue)
+        self.revision.terms(row, (self.change.cycle, Rules::NEWEST), catalogue)
     }
 
     /// The customer as it is in `row`, with the contract versions of the change.

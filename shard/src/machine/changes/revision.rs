@@ -58,8 +58,13 @@ pub(super) struct Revision {
 
 impl Revision {
     /// The customer's terms in the change's cycle, after the change.
-    pub fn terms(&self, row: &RootRow, cycle: CycleId, catalogue: &Catalogue) -> Result<Arc<Contract>, Refusal> {
-        row.terms_of((&self.drafts[0].after, &self.versions[0].1), cycle, catalogue)
+    pub fn terms(
+        &self,
+        row: &RootRow,
+        (cycle, rules): (CycleId, Rules),
+        catalogue: &Catalogue,
+    ) -> Result<Arc<Contract>, Refusal> {
+        row.terms_of((&self.drafts[0].after, &self.versions[0].1), (cycle, rules), catalogue)
     }
 
     /// The clause of a grant after the change, unless it was removed.

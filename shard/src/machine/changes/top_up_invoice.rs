@@ -106,8 +106,8 @@ impl View {
         cycle: CycleId,
         blobs: &dyn Blobs,
     ) -> Option<(BillBody, bool)> {
-        let terms = |_: Option<&ContractVersion>, _: TaxAddress<'_>, catalogue: &Catalogue| {
-            revision.terms(row, cycle, catalogue).map(Some)
+        let terms = |_: Option<&ContractVersion>, address: TaxAddress<'_>, catalogue: &Catalogue| {
+            revision.terms(row, (cycle, address.rules), catalogue).map(Some)
         };
         let mut source = self.source_with(row, (cycle, None), blobs, &terms).ok()?;
         (source.kind, source.until) = (Kind::Purchase, self.stamp);

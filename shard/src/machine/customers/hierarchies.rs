@@ -194,6 +194,7 @@ impl State {
             is_imported: false,
             residence: Default::default(),
             location: Default::default(),
+            earlier_addresses: Vec::new(),
             past_grants: Default::default(),
         })));
         live.opens.push(live.data.roots[number].open_ordinal());

@@ -21,6 +21,7 @@ pub(super) mod root_row;
 pub mod roots;
 mod shared_terms;
 mod sign_up_start;
+mod tax_address;
 pub(super) mod timing_warnings;
 mod unbilled_terms;
 pub(super) mod versions;

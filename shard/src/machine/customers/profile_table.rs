@@ -26,6 +26,9 @@ pub struct ProfileHistory {
     /// The customer was erased, so `current` stays empty. From machine version 3 on.
     #[prost(bool, tag = "4")]
     pub(crate) is_erased: bool,
+    /// The ordinal of the cycle in which the tax address last changed. From machine version 4 on.
+    #[prost(uint32, tag = "5")]
+    pub(super) moved_in: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -67,6 +70,11 @@ impl ProfileTable {
     pub fn get(&self, number: u32) -> ProfileHistory {
         let bytes = self.0.get(&number).map_or(&[][..], |bytes| bytes);
         ProfileHistory::decode(bytes).expect("it was encoded here, or checked when it was restored")
+    }
+
+    /// The numbers of the customers that have a profile.
+    pub(super) fn numbers(&self) -> Vec<u32> {
+        self.0.iter().map(|(number, _)| *number).collect()
     }
 
     pub(super) fn put(&mut self, number: u32, history: &ProfileHistory) {

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 pub use super::profile_table::{ProfileHistory, ProfileVersion};
 use super::roots::Root;
+use super::tax_address::is_same_place;
 use crate::base::id::{AccountId, Slot};
+use crate::base::location::TaxAddress;
 use crate::base::party::BillToDocument;
 use crate::base::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, ProfileChange};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
+use crate::base::rules::{Feature, Rules, supports};
 use crate::machine::command::Done;
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State, unknown_root};
@@ -53,30 +55,66 @@ impl State {
 
     /// Sets the profile for a customer's next bills, with the tax rates that follow from it.
     pub(super) fn put_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
-        let (residence, location) = (profile.residence(), profile.location());
-        let is_changed = self.store_profile(slot, number, profile);
-        if let Some(live) = self.slots[usize::from(slot.0)].as_mut().filter(|_| is_changed) {
-            live.set_tax_address(number, residence, location);
-        }
-        is_changed
-    }
-
-    /// Returns whether the profile changed.
-    fn store_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
+        let rules = Rules::of(self.machine);
+        let (residence, location) = (profile.residence(rules), profile.location());
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
         let mut history = live.data.customer_profiles.get(number);
         if history.current == profile {
             return false;
         }
-        history.set(profile, bill_count(&live.data.roots[number]));
+        live.thaw();
+
+        let root = &live.data.roots[number];
+        let (mut bills, cycle) = (bill_count(root), root.calendar().cycle_at(self.stamp));
+        let before =
+            TaxAddress { residence: history.current.residence(rules), location: &history.current.location(), rules };
+        let has_moved = rules.fixes_tax_addresses && !is_same_place(before, residence, &location);
+        if has_moved
+            && before.residence.country().is_some()
+            && history.moved_in < cycle.ordinal()
+            && root.peek().cycles.open < cycle
+        {
+            live.keep_tax_address(number, cycle);
+            // The bill of an ended cycle shows the address that it is taxed for.
+            bills = bills.max(history.after + 1);
+        }
+        history.moved_in = if has_moved { cycle.ordinal() } else { history.moved_in };
+        history.set(profile, bills);
+        live.data.customer_profiles.put(number, &history);
+        live.set_tax_address(number, residence, location);
+        true
+    }
+
+    /// Returns whether the profile changed.
+    fn clear_profile(&mut self, slot: Slot, number: u32) -> bool {
+        let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
+        let mut history = live.data.customer_profiles.get(number);
+        if history.current.is_empty() {
+            return false;
+        }
+        history.set(CustomerProfile::default(), bill_count(&live.data.roots[number]));
         live.thaw();
         live.data.customer_profiles.put(number, &history);
         true
     }
 
+    /// Stops counting the stored tax ids that are no VAT ids, in the cycles that have not fixed their address.
+    pub(in crate::machine) fn check_stored_tax_ids(&mut self) {
+        let rules = Rules::of(self.machine);
+        for live in self.slots.iter_mut().flatten() {
+            for number in live.data.customer_profiles.numbers() {
+                let profile = live.data.customer_profiles.get(number).current;
+                if !profile.tax_id.is_empty() && !profile.residence(rules).has_tax_id() {
+                    live.thaw();
+                    live.set_tax_address(number, profile.residence(rules), profile.location());
+                }
+            }
+        }
+    }
+
     /// Keeps only the invoice fields of the versions that bills use. Returns whether the profile changed.
     pub(in crate::machine) fn erase_profile(&mut self, slot: Slot, number: u32) -> bool {
-        let is_changed = self.store_profile(slot, number, CustomerProfile::default());
+        let is_changed = self.clear_profile(slot, number);
 
         // A void still needs a location, so the one that the last bill shows stays.
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");

@@ -26,7 +26,9 @@ impl View {
 /// reissued charge.
 fn last_fitting_bill(history: &ProfileHistory, basis: &TermsBasis, number: u64) -> Option<u64> {
     let fits = |profile: CustomerProfile| {
-        [profile.residence(), Residence::new(Some(&profile.country), false)].contains(&basis.residence)
+        [!profile.tax_id.is_empty(), false]
+            .map(|has_id| Residence::new(Some(&profile.country), has_id))
+            .contains(&basis.residence)
             && (basis.location.is_empty() || profile.location() == basis.location)
     };
     if history.of_bill(number).is_none_or(fits) {

@@ -8,9 +8,10 @@ use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
-use crate::base::location::Location;
+use crate::base::location::{Location, TaxAddress};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::{Cycles, Inputs};
@@ -138,11 +139,40 @@ pub struct RootRow {
     /// Copied from the customer's profile.
     pub residence: Residence,
     pub location: Location,
+    /// Oldest first. Those that no open cycle has any more may still be listed.
+    pub earlier_addresses: Vec<EarlierAddress>,
     #[doc(hidden)]
     pub past_grants: PastGrants,
 }
 
+/// The tax address of the cycles that ended before the customer's profile changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EarlierAddress {
+    pub until: CycleId,
+    pub residence: Residence,
+    pub location: Location,
+}
+
 impl RootRow {
+    /// The address that taxes an open cycle. The cycle's first invoice or its end fixes it, and a void renews it.
+    pub(in crate::machine) fn tax_address_in(&self, cycle: CycleId, rules: Rules) -> TaxAddress<'_> {
+        let invoiced = self.cycles.bills_of(cycle).filter_map(|(run, _)| Some(&run?.inputs)).last();
+        let invoiced = invoiced.filter(|inputs| !inputs.is_shadow && rules.fixes_tax_addresses);
+        let ended = self.earlier_addresses.iter().find(|earlier| cycle < earlier.until);
+        let (residence, location) = match (invoiced, ended) {
+            (Some(inputs), _) => (inputs.residence, &inputs.location),
+            (None, Some(earlier)) => (earlier.residence, &earlier.location),
+            (None, None) => (self.residence, &self.location),
+        };
+        TaxAddress { residence, location, rules }
+    }
+
+    /// The same for a caller outside the state machine.
+    pub fn residence_and_location(&self, cycle: CycleId, rules: Rules) -> (Residence, &Location) {
+        let address = self.tax_address_in(cycle, rules);
+        (address.residence, address.location)
+    }
+
     /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
     /// cycle is before the hierarchy's first too.
     pub(in crate::machine) fn inputs_at(
@@ -155,12 +185,13 @@ impl RootRow {
         let version = governing(versions, &self.hierarchy.root, cycle)
             .or(versions.first())
             .expect("a catalogue in use has a version");
+        let address = self.tax_address_in(cycle, Rules::of(machine));
         Inputs {
             catalogue_version: version.version,
             catalogue_hash: version.hash,
             contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
-            residence: self.residence,
-            location: self.location.clone(),
+            residence: address.residence,
+            location: address.location.clone(),
             machine,
             is_shadow: self
                 .cycles

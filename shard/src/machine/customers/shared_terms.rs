@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use super::root_row::{ContractVersion, RootRow};
-use crate::base::location::{Location, TaxAddress};
+use crate::base::location::TaxAddress;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::billing::invoicing::cycle::Inputs;
@@ -15,27 +16,8 @@ use crate::contract::shared::basis::TermsBasis;
 use crate::contract::shared::merge::{TermsSource, overrides};
 use crate::contract::shared::tax_selection::ContractAddress;
 use crate::contract::terms::Contract;
-use crate::machine::state::LiveSlot;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::shared_terms::SharedTerms;
-
-impl LiveSlot {
-    /// Records the facts of a customer's profile that select its tax rates, for the cycles that are not cut yet.
-    pub(in crate::machine) fn set_tax_address(&mut self, number: u32, residence: Residence, location: Location) {
-        match self.data.roots[number].plain() {
-            Some(plain) if plain.residence == residence && *plain.location() == location => (),
-            Some(plain) if plain.cut.is_none() => self.data.roots.change_plain(number, |plain| {
-                plain.residence = residence;
-                plain.set_location(location);
-            }),
-            // A full row keeps the earlier address with the cut cycle.
-            _ => {
-                let row = self.row_mut(number);
-                (row.residence, row.location) = (residence, location);
-            }
-        }
-    }
-}
 
 impl ContractVersion {
     /// Whether it may have anything that a shared contract can conflict with. The document is not parsed.
@@ -47,13 +29,14 @@ impl ContractVersion {
 
 impl Inputs {
     pub(in crate::machine) fn tax_address(&self) -> TaxAddress<'_> {
-        TaxAddress { residence: self.residence, location: &self.location }
+        TaxAddress { residence: self.residence, location: &self.location, rules: Rules::of(self.machine) }
     }
 }
 
 impl RootRow {
-    pub(in crate::machine) fn tax_address(&self) -> TaxAddress<'_> {
-        TaxAddress { residence: self.residence, location: &self.location }
+    /// The address for a use that issues no bill.
+    fn tax_address(&self, cycle: CycleId) -> TaxAddress<'_> {
+        self.tax_address_in(cycle, Rules::NEWEST)
     }
 
     /// Whether only its lack of documents shows that it was imported. The first document would hide that.
@@ -97,10 +80,12 @@ impl RootRow {
         &self,
         cycle: CycleId,
         own: Option<&ContractVersion>,
-        catalogue: &Catalogue,
+        (catalogue, rules): (&Catalogue, Rules),
     ) -> Result<Option<ContractAddress>, Refusal> {
         let own = own.map(|version| &*version.document);
-        self.with_source(cycle, (own, self.tax_address()), &catalogue.shared, |source| source.contract_address())
+        self.with_source(cycle, (own, self.tax_address_in(cycle, rules)), &catalogue.shared, |source| {
+            source.contract_address()
+        })
     }
 
     /// The terms that a canonical contract, or the lack of one, would give the customer in an open cycle.
@@ -110,7 +95,7 @@ impl RootRow {
         cycle: CycleId,
         catalogue: &Catalogue,
     ) -> Result<Option<Contract>, Refusal> {
-        self.with_source(cycle, (own, self.tax_address()), &catalogue.shared, |source| match source.compile()? {
+        self.with_source(cycle, (own, self.tax_address(cycle)), &catalogue.shared, |source| match source.compile()? {
             None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
             merged => Ok(merged),
         })
@@ -120,11 +105,12 @@ impl RootRow {
     pub(in crate::machine) fn terms_of(
         &self,
         (own, compiled): (&ContractDocument, &Arc<Contract>),
-        cycle: CycleId,
+        (cycle, rules): (CycleId, Rules),
         catalogue: &Catalogue,
     ) -> Result<Arc<Contract>, Refusal> {
         let compile = |source: TermsSource<'_>| source.compile_with(Some(compiled.hash));
-        let merged = self.with_document(cycle, (Some(own), self.tax_address()), &catalogue.shared, compile)?;
+        let merged =
+            self.with_document(cycle, (Some(own), self.tax_address_in(cycle, rules)), &catalogue.shared, compile)?;
         Ok(merged.map_or_else(|| compiled.clone(), Arc::new))
     }
 
@@ -138,8 +124,8 @@ impl RootRow {
         if catalogue.shared.iter().all(|terms| terms.name.is_none()) {
             return Ok(None);
         }
-        let merged =
-            self.with_document(cycle, (Some(own), self.tax_address()), &catalogue.shared, |source| source.merge())?;
+        let merged = self
+            .with_document(cycle, (Some(own), self.tax_address(cycle)), &catalogue.shared, |source| source.merge())?;
         Ok(merged.map(|(document, _)| document))
     }
 
@@ -160,7 +146,8 @@ impl RootRow {
     pub(in crate::machine) fn merge_errors(&self, cycle: CycleId, catalogue: &Catalogue) -> Vec<String> {
         let own = self.contract_at(cycle).filter(|version| version.has_terms()).map(|version| &*version.document);
         let merged = own.and_then(|own| {
-            self.with_source(cycle, (Some(own), self.tax_address()), &catalogue.shared, |source| source.merge()).ok()?
+            self.with_source(cycle, (Some(own), self.tax_address(cycle)), &catalogue.shared, |source| source.merge())
+                .ok()?
         });
         let Some((document, _)) = merged else { return Vec::new() };
         let work = Work::checking(CHECK_STEPS_MAX);
@@ -189,6 +176,6 @@ impl RootRow {
     ) -> T {
         let (customer, first) = (&self.hierarchy.root, self.hierarchy.first);
         let basis = &TermsBasis { location: address.location.clone(), ..self.terms_basis(own, address.residence) };
-        read(TermsSource { customer, first, cycle, own, shared, basis })
+        read(TermsSource { customer, first, cycle, own, shared, basis, rules: address.rules })
     }
 }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
-use super::wire_state;
 use super::wire_values::{
     account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
 };
+use super::{wire, wire_state};
 use crate::account::document::{Close, Grace, Interim};
 use crate::account::parts::{AccountParts, Parts, TermParts};
 use crate::account::tree::Hierarchy;
@@ -14,9 +14,11 @@ use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::id::{CatalogueName, Currency, GroupName};
 use crate::base::location::Location;
 use crate::base::residence::Residence;
+use crate::base::time::CycleId;
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::contract::past_grants::PastGrants;
+use crate::machine::customers::root_row::EarlierAddress;
 use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, RootRow};
 use crate::machine::plain::plain_extras::OwnDocuments;
 use crate::usage::series::NONE;
@@ -35,8 +37,21 @@ pub(in crate::machine) fn row_to_wire(row: &RootRow) -> wire_state::Root {
         past_grants: row.past_grants.as_bytes().to_vec(),
         residence: row.residence.code(),
         location: row.location.code().to_owned(),
+        earlier_addresses: row.earlier_addresses.iter().map(address_to_wire).collect(),
         ..wire_state::Root::default()
     }
+}
+
+fn address_to_wire(EarlierAddress { until, residence, location }: &EarlierAddress) -> wire::EarlierAddress {
+    wire::EarlierAddress { until: until.ordinal(), residence: residence.code(), location: location.code().to_owned() }
+}
+
+fn address_from_wire(address: &wire::EarlierAddress) -> Result<EarlierAddress, &'static str> {
+    Ok(EarlierAddress {
+        until: CycleId::from_ordinal(address.until).ok_or("an earlier address has an invalid cycle")?,
+        residence: Residence::from_code(address.residence)?,
+        location: Location::from_code(&address.location),
+    })
 }
 
 /// The documents of a plain customer have the form of a root without cycles.
@@ -112,6 +127,7 @@ pub(in crate::machine) fn row_from_wire(root: &wire_state::Root, hierarchy: Arc<
         past_grants,
         residence: Residence::from_code(root.residence)?,
         location: Location::from_code(&root.location),
+        earlier_addresses: root.earlier_addresses.iter().map(address_from_wire).collect::<Result<_, _>>()?,
         series: 0,
         newest: NONE,
         halted: root.halted,

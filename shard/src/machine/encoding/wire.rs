@@ -554,3 +554,13 @@ pub struct RecallCycle {
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub contents: Vec<Vec<u8>>,
 }
+
+#[derive(Clone, PartialEq, Message)]
+pub struct EarlierAddress {
+    #[prost(uint32, tag = "1")]
+    pub until: u32,
+    #[prost(uint32, tag = "2")]
+    pub residence: u32,
+    #[prost(string, tag = "3")]
+    pub location: String,
+}

@@ -3,7 +3,7 @@
 
 use prost::Message;
 
-use super::wire::{Bill, Cause, FileProgress, Genesis, Inputs, Period, Posting, PutDirectory};
+use super::wire::{Bill, Cause, EarlierAddress, FileProgress, Genesis, Inputs, Period, Posting, PutDirectory};
 pub use super::wire_carried::{CarryForward, LadderPostings};
 pub use super::wire_ids::{IdHour, KnownFrom};
 use super::wire_ids::{IdQueue, IdRun, SealMark};
@@ -305,6 +305,8 @@ pub struct Root {
     pub residence: u32,
     #[prost(string, tag = "41")]
     pub location: String,
+    #[prost(message, repeated, tag = "42")]
+    pub earlier_addresses: Vec<EarlierAddress>,
 }
 
 #[derive(Clone, PartialEq, Message)]

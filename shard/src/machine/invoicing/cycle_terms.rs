@@ -41,7 +41,8 @@ impl CycleTerms<'_> {
             let (hash, is_amendment) = version.map(|version| (version.hash, version.is_amendment)).unwrap_or_default();
             hasher.update(&hash).update(&[is_amendment.into()]);
         }
-        for number in [cycle.ordinal(), row.hierarchy.first.ordinal(), address.residence.code()] {
+        for number in [cycle.ordinal(), row.hierarchy.first.ordinal(), address.residence.code(), address.rules.machine]
+        {
             hasher.update(&number.to_le_bytes());
         }
         hasher.update(address.location.code().as_bytes()).update(&[0]);

@@ -9,6 +9,7 @@ use crate::base::id::AccountId;
 use crate::base::location::TaxAddress;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
@@ -97,7 +98,7 @@ impl View {
         });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
-        let address = fixed.map_or(row.tax_address(), |fixed| fixed.tax_address());
+        let address = fixed.map_or_else(|| row.tax_address_in(cycle, Rules::of(self.machine)), Inputs::tax_address);
         let compiled = compile(contract, address, &catalogue)?;
         let (number, hash) = contract.map(|stored| (stored.version, stored.hash)).unwrap_or_default();
         Ok(FoldSource {

@@ -29,7 +29,7 @@ pub(super) fn delete(live: &mut LiveSlot, number: u32, at: Option<Timestamp>) ->
     (hierarchy.ends_on, cycles.ends_on) = (at, at);
     (row.hierarchy, row.cycles) = (Arc::new(hierarchy), Arc::new(cycles));
     (row.document, row.contracts, row.jobs) = (NO_DOCUMENT, Arc::default(), Arc::default());
-    (row.residence, row.location, row.past_grants) = Default::default();
+    (row.residence, row.location, row.earlier_addresses, row.past_grants) = Default::default();
     live.data.roots.unlist(number);
     live.due.times.remove(&number);
     live.due.with_threshold.remove(&number);

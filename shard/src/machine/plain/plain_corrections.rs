@@ -123,7 +123,7 @@ impl ClosedRow {
             Some(cycles) => Inputs::clone(&cycles.cut[0].inputs),
             None => {
                 let contract = earlier[0].contract.as_ref().and_then(|own| Some((STANDARD_VERSION, own.own_hash()?)));
-                cut.inputs(contract, self.plain.tax_address())
+                cut.inputs(contract, &self.plain)
             }
         };
 

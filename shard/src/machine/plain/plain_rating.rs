@@ -123,7 +123,7 @@ impl Rater {
             Some(terms) => terms,
             None => unshared.insert(PreparedTerms::new(
                 plain.hierarchy(),
-                compile(plain, catalogue)?,
+                compile(plain, catalogue, rules)?,
                 catalogue,
                 (cycle, rules),
             )),
@@ -184,7 +184,7 @@ impl TermsCache {
             hashbrown::hash_map::Entry::Vacant(new) => new.insert(prepare(plain, (catalogue, rules), &mut self.taxes)?),
         };
         let Some(terms) = terms else { return Ok(None) };
-        terms.assign_tax(plain);
+        terms.assign_tax(plain, rules);
 
         let standard = standard.filter(|own| own.until.is_none_or(|until| plain.until < until));
         let hash = standard.map_or(NO_OWN_CONTRACT, |standard| {
@@ -199,7 +199,7 @@ impl TermsCache {
 
 impl StandardTerms {
     /// Only the tax depends on the address. It is swapped, so that addresses do not multiply the prepared terms.
-    fn assign_tax(&mut self, plain: &PlainRoot) {
+    fn assign_tax(&mut self, plain: &PlainRoot, rules: Rules) {
         let Some(contract) = self.prepared.contract.as_mut().filter(|_| self.has_tax_rates) else { return };
         let is_same_residence = std::mem::replace(&mut contract.basis.residence, plain.residence) == plain.residence;
         let Some(swap) = &mut self.tax else { return };
@@ -209,7 +209,7 @@ impl StandardTerms {
             return;
         }
         if let Some(tax) = shared_tax(contract) {
-            swap.assign(tax, plain.tax_address());
+            swap.assign(tax, plain.tax_address(rules));
         }
     }
 }
@@ -227,9 +227,9 @@ fn prepare(
 ) -> Result<Option<Box<StandardTerms>>, Refusal> {
     let named = |name: &str| PlainRoot { name: AccountId::new(name).expect("it is a name"), ..plain.clone() };
     let anybody = named(ANY_CUSTOMER);
-    let contract = compile(&anybody, catalogue)?;
+    let contract = compile(&anybody, catalogue, rules)?;
     if plain.profile.contract.as_ref().is_some_and(|own| own.names_payer || !catalogue.shared.is_empty())
-        && let Some((mut renamed, other)) = contract.clone().zip(compile(&named("$other"), catalogue)?)
+        && let Some((mut renamed, other)) = contract.clone().zip(compile(&named("$other"), catalogue, rules)?)
     {
         let clauses = renamed.clauses_paid_by_root();
         renamed.assign(&other.root, other.hash, &clauses);
@@ -247,7 +247,7 @@ fn prepare(
     let mut tax = None;
     if let Some(rates) = rates {
         let row = anybody.row();
-        let address = row.contract_address(plain.until, row.contracts.first(), catalogue)?;
+        let address = row.contract_address(plain.until, row.contracts.first(), (catalogue, rules))?;
         tax = address.map(|address| TaxSwap::new(rates.clone(), address));
     }
     let prepared = PreparedTerms::new(anybody.hierarchy(), contract, catalogue, (plain.until, rules));
@@ -255,11 +255,11 @@ fn prepare(
 }
 
 /// The standard contract with the catalogue's shared terms.
-fn compile(plain: &PlainRoot, catalogue: &Catalogue) -> Result<Option<Contract>, Refusal> {
+fn compile(plain: &PlainRoot, catalogue: &Catalogue, rules: Rules) -> Result<Option<Contract>, Refusal> {
     if !catalogue.shared.is_empty() {
         let row = plain.row();
         if let Some(merged) =
-            row.merged_contract(plain.until, (row.contracts.first(), plain.tax_address()), catalogue)?
+            row.merged_contract(plain.until, (row.contracts.first(), plain.tax_address(rules)), catalogue)?
         {
             return Ok(Some(merged));
         }

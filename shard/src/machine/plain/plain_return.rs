@@ -60,6 +60,7 @@ impl RootRow {
         let is_own_chain =
             |(payer, chain): (_, &Chain)| payer == &self.hierarchy.root && u32::try_from(chain.count).is_ok();
         self.halted.is_none()
+            && !self.has_earlier_address()
             && (cycles.closing(), &cycles.run, &cycles.schedule) == (None, &None, &ScheduleProgress::default())
             && cycles.late.is_empty()
             && cycles.unbillable.is_empty()

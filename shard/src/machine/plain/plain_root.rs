@@ -17,6 +17,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, WaveName};
 use crate::base::location::{Location, TaxAddress};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::agreement::Agreements;
@@ -98,9 +99,9 @@ pub struct PlainCut {
 
 impl PlainCut {
     /// The versions of a customer with that version and hash of a contract.
-    pub(super) fn inputs(&self, contract: Option<(u32, Hash)>, address: TaxAddress<'_>) -> Inputs {
+    pub(super) fn inputs(&self, contract: Option<(u32, Hash)>, plain: &PlainRoot) -> Inputs {
         let PlainCut { catalogue_version, catalogue_hash, machine, is_shadow, .. } = *self;
-        let (residence, location) = (address.residence, address.location.clone());
+        let (residence, location) = (plain.residence, plain.location().clone());
         Inputs { catalogue_version, catalogue_hash, contract, residence, location, machine, is_shadow }
     }
 }
@@ -172,8 +173,8 @@ impl PlainRoot {
         }
     }
 
-    pub(super) fn tax_address(&self) -> TaxAddress<'_> {
-        TaxAddress { residence: self.residence, location: self.location() }
+    pub(super) fn tax_address(&self, rules: Rules) -> TaxAddress<'_> {
+        TaxAddress { residence: self.residence, location: self.location(), rules }
     }
 
     /// Cuts its oldest open cycle. Late usage of the cycle before is then due for its correction.
@@ -276,6 +277,7 @@ impl PlainRoot {
             past_grants: documents.map(|documents| documents.past_grants.clone()).unwrap_or_default(),
             residence: self.residence,
             location: self.location().clone(),
+            earlier_addresses: Vec::new(),
         }
     }
 
@@ -306,7 +308,7 @@ impl PlainRoot {
             index: cut.index,
             at: cut.at,
             ended_grace: cut.at.0 < cycle.end().0.saturating_add(self.profile.grace.nanoseconds()),
-            inputs: Arc::new(cut.inputs(contract.map(|own| (own.version, own.hash)), self.tax_address())),
+            inputs: Arc::new(cut.inputs(contract.map(|own| (own.version, own.hash)), self)),
             postings: Vec::new(),
             phase: Phase::Closing,
             late_archives: Vec::new(),

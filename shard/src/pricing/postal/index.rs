@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::area::{AreaLine, LEVELS, TaxArea, key_of, read_percent};
-use crate::base::e_invoice::is_country;
 use crate::base::location::{check_state, state_code};
 use crate::base::money::Rate;
 use crate::base::residence::Residence;
+use crate::base::vat_id::is_country;
 
 /// The name on a bill of the state's rate, for a customer whose postal code is missing or not in the table.
 const FALLBACK_NAME: &str = "State tax, postal code not listed";

@@ -15,6 +15,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::annual::year_terms::BilledTerms;
 use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles, Inputs, post};
@@ -359,8 +360,10 @@ fn basis_of(
     let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
     let fixed = cut.or(interim_inputs(&row.cycles, cycle).filter(|_| as_billed));
     let own = contract.and_then(|own| ContractDocument::from_json(&own.document).ok());
-    let mut basis = row.terms_basis(own.as_ref(), fixed.map_or(row.residence, |inputs| inputs.residence));
-    basis.location = fixed.map_or(&row.location, |inputs| &inputs.location).clone();
+    let current = || row.residence_and_location(cycle, Rules::of(view.machine));
+    let (residence, location) = fixed.map_or_else(current, |inputs| (inputs.residence, &inputs.location));
+    let mut basis = row.terms_basis(own.as_ref(), residence);
+    basis.location = location.clone();
     Ok(serde_json::to_vec(&basis).expect("a basis is always JSON"))
 }
 

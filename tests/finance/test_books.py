@@ -453,8 +453,9 @@ class TestCombinations(BooksTest):
         self.node.run("payments receive --customer paid --reference a --amount 1428")
         self.node.run("bills refund --customer credited --bill credited-0001 --amount 1190 --reason Cancelled")
         self.use("prepaid", 1000, "2026-11-08")
-        self.node.run("subscriptions end --customer paid --on 2026-12-01")
+        self.node.run("subscriptions end --customer paid --from 2026-12-01")
         self.advance("2027-01-10")
+        self.close("2026-10", "2026-11", "2026-12")
         refund = -Decimal(self.node.json("payers show --customer paid")["payers"][0]["balances"][0]["balance"])
         self.node.run("payments pay-back --customer paid --reference b --by-hand")
 

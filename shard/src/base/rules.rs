@@ -208,6 +208,8 @@ pub enum Feature {
     GrantDurations,
     /// A contract version can amend closed cycles, and one with a backdated clause needs that confirmation.
     RetroactiveAmendments,
+    /// A refund at the payment provider is not collected again when a dispute of its payment is won.
+    HeldProviderRefunds,
 }
 
 impl Feature {
@@ -227,7 +229,8 @@ impl Feature {
             | CompleteOffboarding
             | RecordedAdditions
             | GrantDurations
-            | RetroactiveAmendments => 4,
+            | RetroactiveAmendments
+            | HeldProviderRefunds => 4,
         }
     }
 }

@@ -168,7 +168,13 @@ impl Session<'_> {
         // What the payer has objected to by another payment stays contested.
         if class == RefusalClass::Objected {
             let others = || payments.iter().filter(|own| matches!(own.failure, Some((RefusalClass::Objected, _))));
-            let is_lifted = |key: &ItemKey| items.contains(key) && !others().any(|own| own.covers.contains(key));
+            let is_provider_refund = |key: &ItemKey| {
+                supports(self.machine, Feature::HeldProviderRefunds)
+                    && payments.iter().any(|refund| *key == ItemKey::Payback(refund.id) && refund.is_provider_refund())
+            };
+            let is_lifted = |key: &ItemKey| {
+                items.contains(key) && !others().any(|own| own.covers.contains(key)) && !is_provider_refund(key)
+            };
             ledger
                 .items_mut()
                 .iter_mut()

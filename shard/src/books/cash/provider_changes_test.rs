@@ -59,6 +59,18 @@ fn a_partial_dispute_ends_the_same_in_any_order_and_when_repeated() {
 }
 
 #[test]
+fn a_refund_at_the_provider_is_not_collected_after_a_dispute() {
+    for (end, balance) in [((Won, 2, Some("80")), "30"), ((Lost, 2, Some("50")), "80")] {
+        let mut books = paid();
+        books.act(&refund(&books, "re_1", "30", NoticeKind::Received)).unwrap();
+        dispute(&mut books, (Taken, 1, Some("80")));
+        dispute(&mut books, end);
+        books.go("2026-06-01");
+        assert_eq!((books.payer.payments.len(), &*books.account("Assets:Receivable")), (2, balance), "{end:?}");
+    }
+}
+
+#[test]
 fn a_late_win_undoes_a_write_off_or_becomes_unapplied_cash() {
     for (is_written_off, open) in [(true, ""), (false, "free 80")] {
         let mut books = paid();

@@ -34,6 +34,13 @@ def without_untaxed(estimate):
     return estimate | {"lines": lines}
 
 
+def in_recorded_form(estimate, recorded):
+    """An estimate has the current order of stages, and also posts the figures that explain a shortfall."""
+    stages = sorted(estimate["stages"], key=recorded["stages"].index)
+    balances = [balance for balance in estimate["balances"] if not balance["name"].startswith("tally/*%2Fshortfall")]
+    return estimate | {"stages": stages, "balances": balances}
+
+
 REWORDED = (
     r"the payer goes from (\S+) to clear",
     r"the payer goes from \S+ to (\S+)",
@@ -64,6 +71,8 @@ def differences(recorded, found, path=""):
     if isinstance(recorded, dict) and isinstance(found, dict):
         if found.get("status") == "estimate" and "lines" in found and recorded == without_untaxed(recorded):
             found = without_untaxed(found)
+        if found.get("status") == "estimate" and "stages" in found:
+            found = in_recorded_form(found, recorded)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
         skipped |= {old for old, current in REMOVED_COPIES.items() if current in recorded}
         for key in recorded.keys() - skipped:

@@ -124,6 +124,8 @@ fn show(commitments: &[CommitmentBurnDown], total: u64, out: &Out) {
             (&row.remaining_years, "for the remaining years is also due at its early end"),
         ];
         for (amount, note) in notes.iter().filter(|(amount, _)| amount.parse().is_ok_and(|sum: Money| !sum.is_zero())) {
+            let amount =
+                amount.strip_prefix('-').map_or(amount.to_string(), |surplus| format!("a surplus of {surplus}"));
             out.line(&format!("{} {}: {amount} {} {note}", row.customer, row.clause, row.currency));
         }
     }

@@ -274,7 +274,12 @@ fn render_to(invoices: &[Invoice], datasets: &[Dataset], mut sink: Option<Datase
 
         let (own, charges) = (commitments(invoice), charges(invoice)?);
         let clauses = own.iter().map(|(clause, _)| *clause).collect();
-        committed.extend(own);
+        // A credit note names the contract of its bill, which an amendment may have superseded.
+        for (clause, row) in own {
+            if body.refund.is_none() || !committed.contains_key(clause) {
+                committed.insert(clause, row);
+            }
+        }
 
         for dataset in datasets {
             let piece = match dataset {

@@ -282,6 +282,13 @@ impl Invoice {
             }
             Source::Clause { clause, text, .. } if **text == *GOES_BACK => format!("{} {clause}", with("goes back to")),
             Source::Clause { text, .. } if **text == *ALREADY_REFUNDED => with("Already refunded"),
+            Source::Clause { clause, text, .. }
+                if line.kind() == LineKind::TrueUp
+                    && **text == *clause.as_str()
+                    && self.body.rules().settles_floors_together =>
+            {
+                format!("{text}, {}", self.word("minimum"))
+            }
             Source::Clause { text, .. } => match item {
                 Some(item) if item.meter.is_some() => format!("{name}: {text}"),
                 Some(item) if line.stage == Stage::Tax => {

@@ -87,6 +87,23 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
                 next.next()
             ));
         }
+        let rolls_over =
+            matches!(&clause.mechanism, Mechanism::Commitment(commitment) if !commitment.rollover.is_zero());
+        let has_next_year = |clause: &Clause| match &clause.mechanism {
+            Mechanism::Commitment(commitment) => commitment.year_of(next).is_some_and(|year| year.begins == next),
+            _ => false,
+        };
+        if rolls_over
+            && has_next_year(clause)
+            && !is_replaced
+            && !in_force.get(&clause.id).is_some_and(|same| has_next_year(same))
+        {
+            return refuse(format!(
+                "commitment {} needs its contract year from {next}, because the year before can roll an amount over \
+                 into it; keep the clause, and set that year's amount in `years` to 0 to waive the rest",
+                clause.id
+            ));
+        }
         let Some(begins) = running_year(clause, last).filter(|begins| !ends_year(*begins, last)) else { continue };
         let goes_on = in_force.get(&clause.id).and_then(|same| running_year(same, next));
         if let Some(other) = goes_on.filter(|other| *other != begins) {

@@ -208,3 +208,13 @@ fn a_running_year_counts_the_true_ups_from_before_the_upgrade() {
     assert_eq!([before, deal.live(6, 0)], [360, 840]);
     assert_eq!(deal.late(1, 100).iter().sum::<i128>(), 0);
 }
+
+#[test]
+fn waiving_the_later_years_keeps_the_amount_that_has_rolled_over() {
+    let edp = |years: &[&str]| json!([{ "id": "edp", "mechanism": "commitment", "years": years, "rollover": "0.1", "starts": month(0) }]);
+    let mut deal = Deal::new(edp(&["1200", "1200"]));
+    assert_eq!(deal.live(12, 700), 700 + 380);
+    assert!(deal.sign(json!({ "clauses": edp(&["1200"]) })).is_err());
+    deal.sign(json!({ "clauses": edp(&["1200", "0"]) })).unwrap();
+    assert_eq!(deal.live(12, 20), 120);
+}

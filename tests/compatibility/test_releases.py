@@ -37,7 +37,7 @@ def without_untaxed(estimate):
 def in_recorded_form(estimate, recorded):
     """An estimate has the current order of stages, and also posts the figures that explain a shortfall."""
     stages = sorted(estimate["stages"], key=recorded["stages"].index)
-    balances = [balance for balance in estimate["balances"] if not balance["name"].startswith("tally/*%2Fshortfall")]
+    balances = [balance for balance in estimate.get("balances", []) if "tally/*%2Fshortfall" not in balance["name"]]
     return estimate | {"stages": stages, "balances": balances}
 
 

@@ -463,8 +463,8 @@ class TestCombinations(BooksTest):
         balances = {name: Decimal(amount) for name, amount in self.balances(f"2026..2027 {convert}").items()}
         cleared = ["Assets:Receivable", "Liabilities:Prepayments", "Liabilities:DeferredRevenue"]
         self.assertEqual([balances.get(account, 0) for account in cleared], [0, 0, 0], balances)
-        self.assertEqual(balances["Income:Sales:Api"], Decimal("-110"))
-        self.assertEqual(balances["Income:Refunds"], Decimal("1100"))
+        self.assertEqual(balances["Income:Sales:Api"], -110)
+        self.assertEqual(balances["Income:Refunds"], 1100)
         loss = refund * Decimal("0.20") - Decimal("142.80")
         self.assertAlmostEqual(balances["Income:ExchangeDifferences"], loss, delta=Decimal("0.02"))
         self.assertEqual(self.balances(f"2026-11 {convert}")["Income:ExchangeDifferences"], "-142.80")

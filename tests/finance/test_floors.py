@@ -99,5 +99,6 @@ class FloorsTest(PriceListTest):
     def validate(self, folder):
         commands = [["validate", "--dataset", path.stem.replace("_", "-"), path] for path in folder.glob("*.csv")]
         for command in [["validate-bundle", "--directory", folder], *commands]:
-            done = subprocess.run([tools.program("focus-toolkit"), *command], capture_output=True, text=True)
+            program = tools.program("focus-toolkit")
+            done = subprocess.run([program, *command], check=False, capture_output=True, text=True)
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -142,9 +142,10 @@ class OpenItems(PriceListTest):
         self.assertEqual([recipient(number) for number in range(1, 6)], [*french, ("Bonn", "DE811907980")])
 
     def test_a_new_tax_rate_has_the_period_of_the_earlier_charges(self):
-        self.sign_up("--plan year")
+        self.apply(tax("2026-07", "20"))
+        self.sign_up(f"--plan year {TAX_ID}")
         self.shop.run("bills issue --customer acme --cycle 2026-07")
-        self.shop.run(f"customers update acme {TAX_ID}")
+        self.apply(tax("2026-07", "20", rates=RATES))
         self.close("acme", "2026-07")
         self.assertEqual(self.e_invoice(2), ({"S": "365.00", "AE": "-365.00"}, ["acme-0001"]))
         lines = ElementTree.parse(self.shop.folder / "2.xml").findall(".//{*}CreditNoteLine")

@@ -189,7 +189,7 @@ export class Customer {
 
   /**
    * Ends the customer and issues its final bills. `on` is the first day without service, and defaults to now. An end
-   * that makes a commitment due is rejected with the amount, unless you `confirm` it.
+   * that makes later years of a commitment due is rejected with the amount, unless you `confirm` it.
    */
   end(on?: string, { confirm }: { confirm?: boolean } = {}): Promise<EndCustomerReply> {
     return this.#api.offboardingEnd(this.id, { on, confirm });

@@ -315,7 +315,7 @@ class Customer:
     def end(self, on: Day | None = None, *, confirm: bool = False) -> EndCustomerReply:
         """End the customer and issue its final bills. `on` is the first day without service, and defaults to now.
 
-        An end that makes a commitment due is rejected with the amount, unless you `confirm` it.
+        An end that makes later years of a commitment due is rejected with the amount, unless you `confirm` it.
         """
         return self._api.offboarding_end(self.id, on=day_of(on), confirm=confirm or None)
 

@@ -45,8 +45,8 @@ impl Offboarding for OffboardingService {
     async fn end(&self, request: Request<EndCustomerRequest>) -> Result<Response<EndCustomerReply>, Status> {
         let (deadline, request) = (deadline_of(request.metadata()), request.into_inner());
         let (root, action) = (wire::account_in(&request.customer)?, action_in(&request)?);
-        if !request.confirm {
-            check_no_commitment_is_due(&self.0, &root, action).await?;
+        if request.confirm != Some(true) {
+            check_no_commitment_is_due(&self.0, &root, action, request.confirm.is_none()).await?;
         }
         Ok(Response::new(end(&self.0, &root, action, deadline).await?))
     }
@@ -80,11 +80,13 @@ async fn view_of(context: &Arc<Context>, root: &AccountId) -> Result<Arc<View>, 
     Ok(wire::read_of(context, root, None).await?.1.view)
 }
 
-/// Rejects an end that would make a commitment charge more than it does if the customer stays.
+/// Rejects an end that would make a commitment charge more than it does if the customer stays. A running year is
+/// owed in any case, so a caller that `accepts_running_year` is stopped only by later ones.
 async fn check_no_commitment_is_due(
     context: &Arc<Context>,
     root: &AccountId,
     action: OffboardingAction,
+    accepts_running_year: bool,
 ) -> Result<(), ApiError> {
     let view = view_of(context, root).await?;
     if !view.root(root)?.may_have_commitment() {
@@ -95,7 +97,7 @@ async fn check_no_commitment_is_due(
         return Ok(());
     }
     let (currency, charges) = commitments::early_end(context, (&view, root), (last, day)).await?;
-    if charges.is_empty() {
+    if charges.values().all(|charge| accepts_running_year && charge.remaining_years.is_zero()) {
         return Ok(());
     }
 

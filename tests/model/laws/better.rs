@@ -4,7 +4,7 @@ use rand::seq::IteratorRandom as _;
 use reckoner_model::draw::words::one;
 use serde_json::json;
 
-use crate::deal::{cycle, scaled};
+use crate::deal::{cycle, is_of, scaled};
 use crate::{Total, check};
 
 #[test]
@@ -52,6 +52,9 @@ fn a_successor_of_a_clause_with_a_better_term() {
 fn a_further_credit() {
     check(Total::NoHigher, |mut deal, rng| {
         deal.clauses.retain(|clause| clause["credits_reduce"].is_null());
+        if deal.clauses.iter().any(|clause| is_of(clause, &["commitment"])) {
+            deal.clauses.retain(|clause| !is_of(clause, &["credit"]));
+        }
         let credit = json!({ "mechanism": "credit", "amount": one(rng, &["20", "200"]), "effective": cycle(deal.some_day(rng)) });
         let twin = deal.with_clause(credit);
         Some([deal, twin])

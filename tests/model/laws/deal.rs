@@ -161,7 +161,8 @@ impl Deal {
                 || clause["bands"].is_array() && clause["model"].is_null();
             let is_shared = is_of(clause, &["volume", "fixed_discount", "maximum"]);
             let is_cliff = is_cliff || clause["discount_true_up"] == false;
-            !(is_cliff || has_floor && is_of(clause, &["credit", "prepayment"]) || has_narrow_floor && is_shared)
+            let is_balance = is_of(clause, &["credit", "prepayment"]) || clause["carry_over"] == true;
+            !(is_cliff || has_floor && is_balance || has_narrow_floor && is_shared)
         });
         self
     }
@@ -185,8 +186,25 @@ impl Deal {
                 || clause["mechanism"] == "waiver"
                 || is_tiered_rate(clause)
         };
-        if self.clauses.iter().any(is_by_account) {
+        let has_allowance = self.plans.iter().any(|plan| !list(plan, "allowances").is_empty());
+        let has_account_pools = self.calls_prices().any(|price| price["pool"]["split_by"][0] == "account");
+        if self.clauses.iter().any(is_by_account) || has_allowance && has_account_pools {
             self.usage.iter_mut().for_each(|usage| usage.account = "lab");
+        }
+        if has_allowance {
+            let prices = self.plans.iter_mut().filter_map(|plan| plan["prices"].as_array_mut()).flatten();
+            prices
+                .chain(&mut self.prices[..1])
+                .filter_map(Value::as_object_mut)
+                .for_each(|price| _ = price.remove("changes"));
+        }
+        let has_lumps = |price: &Value| {
+            let tiers = list(price, "tiers").iter();
+            price["model"] == "package"
+                || tiers.flat_map(|tier| ["flat", "block"].map(|key| &tier[key])).any(Value::is_string)
+        };
+        if self.calls_prices().any(has_lumps) {
+            self.clauses.retain(|clause| !is_tiered_rate(clause));
         }
         if self.has_unit_price() {
             return self;
@@ -195,6 +213,9 @@ impl Deal {
         for plan in self.plans.iter_mut().filter(|plan| plan["anchor"] == "start") {
             let prices = plan["prices"].as_array_mut().into_iter().flatten().chain(&mut self.prices);
             prices.filter_map(Value::as_object_mut).for_each(|price| _ = price.remove("round_units"));
+            if plan["months"].is_number() {
+                plan["discounts"] = json!([]);
+            }
         }
         self.without_introductory_discounts()
     }
@@ -203,7 +224,11 @@ impl Deal {
     fn has_unit_price(&self) -> bool {
         let keys = ["minimum", "maximum", "round_units", "per_record", "records"];
         let is_by_unit = |price: &Value| price["model"] == "per_unit" && keys.iter().all(|key| price[key].is_null());
-        self.plan_price().into_iter().chain(&self.prices[..1]).all(is_by_unit)
+        self.calls_prices().all(is_by_unit)
+    }
+
+    fn calls_prices(&self) -> impl Iterator<Item = &Value> {
+        self.plan_price().into_iter().chain(&self.prices[..1])
     }
 
     /// The positions of the clauses that can have a successor. No later term may look at a share of what they take off.

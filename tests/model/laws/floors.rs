@@ -54,6 +54,21 @@ fn less_usage() {
         let mut deal = deal.without_cliffs();
         // More usage of a waiver's source waives more, and a floor counts its target before that.
         deal.clauses.retain(|clause| !is_of(clause, &["waiver"]) && clause["true_up_rate"].is_null());
+        // A whole package counts towards a price's minimum, but a private rate charges only its used units.
+        let has_minimum_of_lumps = |price: &Value| {
+            price["minimum"].is_string() && (price["model"] == "package" || price["model"] == "stairstep")
+        };
+        if deal.prices.iter().chain(deal.plan_price()).any(has_minimum_of_lumps) {
+            deal.clauses.retain(|clause| !is_of(clause, &["private_rate"]));
+        }
+        // A true-up shares a fixed discount with the usage, and so takes some of it from a fee's base.
+        if deal.clauses.iter().any(|clause| is_of(clause, &["usage_commitment"])) {
+            deal.clauses.retain(|clause| !is_of(clause, &["fixed_discount"]));
+        }
+        // Usage above a maximum is free, but still climbs the tiers of a year.
+        if deal.clauses.iter().any(|clause| clause["period"] == "contract_year") {
+            deal.clauses.retain(|clause| !is_of(clause, &["maximum"]));
+        }
         // A plan's discount for part of a month meets a share of it.
         let starts_late = deal.subscription.iter().any(|subscription| subscription["from"] != json!(START));
         for plan in deal.plans.iter_mut().filter(|plan| starts_late || plan["trial_days"].is_number()) {

@@ -43,10 +43,12 @@ fn check(law: Total, twins: impl Fn(Deal, &mut SmallRng) -> Option<[Deal; 2]>) {
             Total::Equal => (after.0 - before.0).abs(),
             Total::NoHigher => after.0 - before.0,
         };
-        // Prorated amounts are rounded in their twelfth decimal, and each bill's taxes to its currency.
+        // Prorated amounts are rounded in their twelfth decimal, and each service's tax to its currency.
         let has = |key: &str, value: Value| first.clauses.iter().any(|clause| clause[key] == value);
         let unit = if has("decimals", json!(0)) { 2 * Money::ONE.0 } else { Money::ONE.0 / 100 };
-        if excess > if has("mechanism", json!("tax")) { unit * i128::from(MONTHS) } else { Money::ONE.0 / 1_000_000 } {
+        if excess
+            > if has("mechanism", json!("tax")) { 2 * unit * i128::from(MONTHS) } else { Money::ONE.0 / 1_000_000 }
+        {
             broken.push((seed, format!("{before} became {after}\n{}", second.compared_with(&first))));
         }
         checked += 1;

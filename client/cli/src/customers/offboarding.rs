@@ -48,7 +48,8 @@ pub async fn run(command: OffboardingCommand, globals: &Globals, out: &Out) -> R
         }
         OffboardingCommand::End { customer, on, withdraw, confirm } => {
             let on = on.unwrap_or_default();
-            let request = proto::EndCustomerRequest { customer: customer.to_string(), on, withdraw, confirm: Some(confirm) };
+            let request =
+                proto::EndCustomerRequest { customer: customer.to_string(), on, withdraw, confirm: Some(confirm) };
             show_end(&customer, &client.end_customer(request).await?, out)
         }
         OffboardingCommand::Delete { customer } => {

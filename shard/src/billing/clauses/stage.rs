@@ -10,6 +10,7 @@ use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::billing::body::bill::{Line, Source};
 use crate::billing::draft::{Draft, Terms};
+use crate::billing::floors::missing_units::is_price_true_up;
 use crate::billing::input::FoldError;
 use crate::contract::coverage::narrowest_first;
 use crate::contract::document_scope::PercentBase;
@@ -101,7 +102,7 @@ impl<'a> Terms<'a> {
         let overflow = || overflow(clause);
         let mut slices: BTreeMap<SliceKey, Vec<SlicePart>> = BTreeMap::new();
         for item in self.usage_items(clause, draft) {
-            for (line, quantity) in draft.paid_slices(item) {
+            for (line, quantity) in self.slices_with_missing_units(draft, item) {
                 let current = draft.current(line).ok_or_else(overflow)?;
                 let part = SlicePart { item, line: line.id, quantity, current };
                 slices.entry(SliceKey::new(line, item)).or_default().push(part);
@@ -122,7 +123,7 @@ impl<'a> Terms<'a> {
         for (SlicePart { item, line, quantity, current: base }, change) in changes {
             // Where percentages came first, no more than what they left is taken off.
             let amount = change.max(-draft.net[item].max(Money::ZERO));
-            if !amount.is_zero() {
+            if amount < Money::ZERO || !amount.is_zero() && !is_price_true_up(&draft.lines[line as usize - 1]) {
                 let (quantity, rate, slice) = (Some(quantity), Some(rate.rate), Some(line));
                 draft.add(
                     item,

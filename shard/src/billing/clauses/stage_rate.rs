@@ -9,6 +9,7 @@ use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::billing::adjustments::commission::reversed_sales;
 use crate::billing::body::bill::Source;
 use crate::billing::draft::{Draft, ItemIndex, Terms};
+use crate::billing::floors::missing_units::is_price_true_up;
 use crate::billing::input::FoldError;
 use crate::billing::rating::attribute::prorata;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -216,7 +217,8 @@ impl<'a> Terms<'a> {
             let mut other_days = OtherDays::default();
             for draft in group.iter().map(|position| &drafts[*position]) {
                 for (item, is_before) in self.items_of_other_days(clause, draft) {
-                    draft.paid_slices(item).for_each(|(_, quantity)| other_days.add(is_before, quantity.0));
+                    self.slices_with_missing_units(draft, item)
+                        .for_each(|(_, quantity)| other_days.add(is_before, quantity.0));
                 }
             }
             let cut = cut(&rate.tiers, (progress, other_days), &mut paid, &ladders, drafts);
@@ -253,19 +255,23 @@ impl<'a> Terms<'a> {
         drafts: &[Draft<'_>],
     ) -> Result<(Vec<PaidSlice>, Vec<Ladder>), FoldError> {
         let (mut paid, mut ladders) = (Vec::new(), Vec::<Ladder>::new());
-        let mut known = BTreeMap::new();
+        let (mut known, is_private_rate) = (BTreeMap::new(), clause.stages().contains(&Stage::PrivateRates));
         for position in group {
             let draft = &drafts[*position];
             for item in self.usage_items(clause, draft) {
-                for (line, quantity) in draft.paid_slices(item) {
-                    let Source::Price { price, tier, .. } = &line.source else { continue };
+                for (line, quantity) in self.slices_with_missing_units(draft, item) {
+                    let (price, tier) = match &line.source {
+                        Source::Price { price, tier, .. } => (price, tier.index),
+                        Source::PricePart { price, .. } if is_private_rate => (price, u32::MAX),
+                        _ => continue,
+                    };
                     // A ladder that nobody shares is the item's own.
                     let alone = if line.pool.is_none() { Some((*position, item)) } else { None };
                     let ladder = *known.entry((price, line.pool, alone)).or_insert_with(|| {
                         ladders.push(Ladder::new());
                         ladders.len() - 1
                     });
-                    ladders[ladder].entry(tier.index).or_default().push(paid.len());
+                    ladders[ladder].entry(tier).or_default().push(paid.len());
                     let current = draft.current(line).ok_or_else(|| overflow(clause))?;
                     let (position, left, rate) = ((*position, item), quantity.0, line.rate);
                     paid.push(PaidSlice { position, line: line.id, rate, quantity, current, left, parts: Vec::new() });
@@ -330,10 +336,10 @@ impl<'a> Terms<'a> {
         changes.sort_by_key(|(paid, change, line)| {
             (paid.position, *change < Money::ZERO, paid.line, line.tier.map(|tier| tier.index))
         });
-        for (PaidSlice { position: (draft, item), .. }, change, line) in changes {
+        for (PaidSlice { position: (draft, item), line: slice, .. }, change, line) in changes {
             let (draft, item) = (&mut drafts[*draft], *item);
             let amount = change.max(-draft.net[item].max(Money::ZERO));
-            if !amount.is_zero() {
+            if amount < Money::ZERO || !amount.is_zero() && !is_price_true_up(&draft.lines[*slice as usize - 1]) {
                 draft.add(item, derived(clause, DerivedLine { amount, ..line }))?;
             }
         }

@@ -5,6 +5,7 @@ pub(super) mod counting;
 pub mod figures;
 mod fixed_end;
 mod minimum;
+pub(super) mod missing_units;
 pub(super) mod missing_usage;
 mod prepaid;
 mod shortfall;

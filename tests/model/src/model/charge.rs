@@ -149,7 +149,7 @@ fn bound(pool: &Pool<'_>, price: &Value, span: Span, weights: Option<&Vec<Exact>
         let amount = exact(price[field].as_str()?);
         if taken.is_empty() { Some(amount) } else { prorated(&amount, &price["prorate_limits"], &taken, span) }
     };
-    let least = limit("minimum").filter(|least| charged < *least);
+    let (least, true_ups) = (limit("minimum").filter(|least| charged < *least), lines.len());
     match (least, weights, pool.iter().find(|used| used.subscribed)) {
         (Some(least), Some(weights), _) => {
             for (used, part) in pool.iter().zip(parts(&(least - &charged), weights)) {
@@ -158,6 +158,11 @@ fn bound(pool: &Pool<'_>, price: &Value, span: Span, weights: Option<&Vec<Exact>
         }
         (Some(least), None, Some(subscriber)) => push(lines, subscriber, "minimum", whole(0), least - &charged),
         _ => {}
+    }
+    if !matches!(text(&price["model"], ""), "volume" | "stairstep" | "package") && lines.len() > true_ups {
+        let first = &tiers_of(price)[0];
+        let rate = if first["block"].is_null() { rate_of(first) } else { whole(0) };
+        lines[true_ups..].iter_mut().for_each(|line| line.rate = rate.clone());
     }
     if let Some(most) = limit("maximum").filter(|most| charged > *most) {
         hold_at(&most, from, lines);

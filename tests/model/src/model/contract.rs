@@ -69,8 +69,10 @@ pub fn apply(draft: &mut Draft<'_>) {
                 percent::evaluate_trigger(draft, other);
             }
             match text(&clause["mechanism"], "") {
-                "private_rate" if clause["tiers"].is_array() => tiered_rate::apply(draft, clause),
-                "private_rate" => private_rate::apply(draft, clause),
+                "private_rate" if clause["tiers"].is_array() => {
+                    private_rate::with_missing_units(draft, |draft| tiered_rate::apply(draft, clause))
+                }
+                "private_rate" => private_rate::with_missing_units(draft, |draft| private_rate::apply(draft, clause)),
                 "usage_commitment" => usage_commitment::apply(draft, clause),
                 "waiver" => waiver::apply(draft, clause),
                 "commitment" if stage == "shortfall" => commitment::shortfall(draft, clause),

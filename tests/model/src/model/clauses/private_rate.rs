@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, whole};
+use crate::model::line::Line;
 use crate::model::rounding::SCALE;
 use crate::model::series::number;
 
@@ -44,4 +45,24 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             draft.add(clause, item, Some(slice), -off);
         }
     }
+}
+
+/// Applies a private rate while the true-up of each price's minimum is a last tier with the units that are missing.
+pub fn with_missing_units(draft: &mut Draft<'_>, apply: impl FnOnce(&mut Draft<'_>)) {
+    let is_missing = |line: &Line| line.origin == "minimum" && line.rate > whole(0) && line.amount > whole(0);
+    let (true_ups, count) =
+        (Vec::from_iter((0..draft.lines.len()).filter(|at| is_missing(&draft.lines[*at]))), draft.lines.len());
+    for at in &true_ups {
+        let line = &mut draft.lines[*at];
+        (line.origin, line.quantity) = (u32::MAX.to_string(), rounded(&(&line.amount / &line.rate), SCALE));
+    }
+    apply(draft);
+    for at in &true_ups {
+        (draft.lines[*at].origin, draft.lines[*at].quantity) = ("minimum".to_owned(), whole(0));
+    }
+
+    // A true-up is never raised.
+    let mut added = draft.lines.split_off(count);
+    added.retain(|line| line.amount < whole(0) || line.of.is_none_or(|slice| !true_ups.contains(&slice)));
+    draft.lines.extend(added);
 }

@@ -4136,8 +4136,8 @@ export class Api {
 
   /**
    * Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
-   * final bills. Otherwise they are issued on that day. An end that makes a commitment due is rejected with
-   * `CONFIRMATION_REQUIRED` and the amount, unless `confirm` is set. Roles: billing.
+   * final bills. Otherwise they are issued on that day. An end that makes a commitment due can be rejected with
+   * `CONFIRMATION_REQUIRED` and the amount, as `confirm` describes. Roles: billing.
    */
   async offboardingEnd(customer: string | number, options: {
     /**
@@ -4147,7 +4147,10 @@ export class Api {
     on?: string;
     /** If true, withdraws a scheduled end. Cannot be combined with `on`. */
     withdraw?: boolean;
-    /** If true, ends the customer even if that cuts a commitment short and makes it due. */
+    /**
+     * If true, ends the customer even if that cuts a commitment short and makes it due. If false, rejects such an
+     * end. If omitted, rejects it only if contract years that have not begun become due.
+     */
     confirm?: boolean;
   } = {}): Promise<EndCustomerReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/end`, body: options });

@@ -2536,8 +2536,8 @@ class Api:
 
     def offboarding_end(self, customer: str | int, *, on: str | None = None, withdraw: bool | None = None, confirm: bool | None = None) -> EndCustomerReply:
         """Ends a customer on a day. If that day has come, the call closes the customer's open cycles and returns the
-        final bills. Otherwise they are issued on that day. An end that makes a commitment due is rejected with
-        `CONFIRMATION_REQUIRED` and the amount, unless `confirm` is set. Roles: billing."""
+        final bills. Otherwise they are issued on that day. An end that makes a commitment due can be rejected with
+        `CONFIRMATION_REQUIRED` and the amount, as `confirm` describes. Roles: billing."""
         return decode(EndCustomerReply, self._call("POST", "/v1/customers/{customer}/end", {"customer": customer}, {}, {"on": on, "withdraw": withdraw, "confirm": confirm}))
 
     def offboarding_delete(self, customer: str | int) -> RemovalReply:

@@ -36,6 +36,10 @@ def without_untaxed(estimate):
 
 def in_recorded_form(estimate, recorded):
     """An estimate has the current order of stages, and also posts the figures that explain a shortfall."""
+    if "detail" in recorded:
+        return estimate | {"detail": in_recorded_form(estimate["detail"], recorded["detail"])}
+    if "stages" not in recorded:
+        return estimate
     stages = sorted(estimate["stages"], key=recorded["stages"].index)
     balances = [balance for balance in estimate.get("balances", []) if "tally/*%2Fshortfall" not in balance["name"]]
     return estimate | {"stages": stages, "balances": balances}
@@ -71,7 +75,7 @@ def differences(recorded, found, path=""):
     if isinstance(recorded, dict) and isinstance(found, dict):
         if found.get("status") == "estimate" and "lines" in found and recorded == without_untaxed(recorded):
             found = without_untaxed(found)
-        if found.get("status") == "estimate" and "stages" in found:
+        if found.get("status") == "estimate":
             found = in_recorded_form(found, recorded)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
         skipped |= {old for old, current in REMOVED_COPIES.items() if current in recorded}

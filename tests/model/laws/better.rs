@@ -10,7 +10,7 @@ use crate::{Total, check};
 #[test]
 fn a_plan_version_with_a_better_term() {
     check(Total::NoHigher, |deal, rng| {
-        let deal = deal.without_cliffs();
+        let deal = deal.without_cliffs().without_private_rates_on_a_minimum();
         let (list, key, factor) = *one(
             rng,
             &[

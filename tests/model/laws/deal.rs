@@ -167,6 +167,14 @@ impl Deal {
         self
     }
 
+    /// At another list rate, a minimum stands for another number of units at the private rate (BILLING.md).
+    pub fn without_private_rates_on_a_minimum(mut self) -> Deal {
+        if self.calls_prices().any(|price| price["minimum"].is_string()) {
+            self.clauses.retain(|clause| !is_of(clause, &["private_rate"]));
+        }
+        self
+    }
+
     /// Replaces the commitment with one of zero from the month of a `day`. `None` if that would change its terms.
     pub fn with_renewal(&self, day: Date) -> Option<Deal> {
         let position = self.clauses.iter().position(|clause| clause["mechanism"] == "commitment")?;

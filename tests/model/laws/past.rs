@@ -22,6 +22,7 @@ fn change_plan(deal: Deal, rng: &mut SmallRng, changes: Value) -> Option<[Deal; 
 #[test]
 fn other_rates_and_another_maximum_in_a_plan() {
     check(Total::Equal, |deal, rng| {
+        let deal = deal.without_private_rates_on_a_minimum();
         let price = scaled(deal.plan_price()?, &["rate", "maximum"], one::<&str>(rng, &["0.9", "2"]));
         change_plan(deal, rng, json!({ "prices": [price] }))
     });

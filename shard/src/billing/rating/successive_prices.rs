@@ -85,7 +85,13 @@ impl<'a> UsageStage<'a> {
                 shared_maximum: Some(self.maximum_of(part, &charged)),
             };
             let shared = self.apply_tiers(*price, keys, &part.members)?;
+            // A pool without usage puts its flat fee on the payer's series, which can belong to another pool.
+            let (home, before) = (self.home, charged[self.home]);
             self.add_up_charges(first, &mut charged);
+            if charged[home] != before && !part.pool.series.contains(&home) {
+                let flat_fee = std::mem::replace(&mut charged[home], before).saturating_sub(before);
+                charged[part.members[0]] = charged[part.members[0]].saturating_add(flat_fee);
+            }
             if !self.context.interim
                 && !self.catalogue.price(*price).minimum.is_zero()
                 && self.owes_minimum(&part.members)

@@ -67,7 +67,7 @@ clause!(
         /// starts, and the unspent part of its running year is added to this one's first year.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         replaces: Option<String>,
-        /// What is due if the clause, the contract or the customer ends before the last listed year. Default: `term`.
+        /// Charges due if the clause, the contract or the customer ends before the last listed year. Default: `term`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         on_end: Option<OnEnd>,
         /// If true, the same as `on_end: elapsed`.
